@@ -51,7 +51,7 @@ pub struct StoredBackup {
 }
 
 impl StoredBackup {
-    /// Returns the snapshot's path. It is derived from the manifest's location, not from its `path` field.
+    /// Returns the path of the snapshot file, which is next to the manifest file. `manifest.path` is ignored.
     pub(super) fn snapshot_path(&self) -> Path {
         replace_suffix(&self.file, MANIFEST_SUFFIX, self.manifest.snapshot_suffix())
     }
@@ -106,7 +106,8 @@ pub(super) struct ClusterBackupFiles {
 }
 
 impl ClusterBackupFiles {
-    /// Whether the store has the snapshot of `backup`. A replicated bucket may get the manifest hours earlier.
+    /// Whether the store has the snapshot file of `backup`. In a replicated bucket, the snapshot may arrive hours after
+    /// the backup's manifest.
     pub(super) fn has_snapshot(&self, backup: &StoredBackup) -> bool {
         self.all.contains(&backup.snapshot_path())
     }

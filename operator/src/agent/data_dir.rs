@@ -84,8 +84,8 @@ async fn list_data_dir_files(
     Ok(files)
 }
 
-/// Takes a snapshot from the sidecar etcd, which runs on a copy of the data directory to restore. Saves the snapshot in
-/// `staging` and applies `rewrite_options` to it.
+/// Takes a snapshot from the sidecar etcd, which runs on a copy of `data_dir`. Saves the snapshot in `staging`, and
+/// rewrites it for the restore.
 pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
     data_dir: &str,

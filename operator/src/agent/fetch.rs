@@ -76,8 +76,10 @@ async fn check_quota_and_clear_volume(
     Ok(AgentOutcome { backup: Manifest { name, ..backup }, pruned: Vec::new() })
 }
 
-/// Downloads one of the operator's own backups into `staging`. If requested, restores its data to the target `job.to`,
-/// and makes the restored cluster start at revision `job.begin_at`.
+/// Downloads a backup of `cluster` into `staging`, and prepares it for the restore.
+///
+/// If `job.to` is set, the data is rolled forward or back to that target. If `job.begin_at` is set, the restored
+/// cluster will start at that revision.
 async fn fetch_cluster_backup(
     job: &FetchJob,
     cluster: &ClusterPath,

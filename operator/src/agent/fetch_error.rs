@@ -47,8 +47,8 @@ pub enum FetchError {
         others: Vec<String>,
     },
     #[error(
-        "several clusters named {cluster} have a matching backup: {}. Specify one of these \
-         clusters as NAMESPACE/NAME/UID", format_backup_list(.found)
+        "several clusters named {cluster} have a matching backup: {}. Choose one by giving \
+         the cluster to restore from as NAMESPACE/NAME/UID", format_backup_list(.found)
     )]
     Several {
         cluster: String,
@@ -84,7 +84,7 @@ pub enum FetchError {
     Unreadable(String, #[source] database::ReadError),
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
-        "the data of {name} takes {} MiB, but the backend quota is {} MiB: raise \
+        "the database in backup {name} takes {} MiB, but the backend quota is {} MiB: raise \
          spec.options.quotaBackendBytes. If that field is unset, raise spec.storage.size, which \
          determines the default quota", size >> 20, quota >> 20
     )]
@@ -104,8 +104,8 @@ pub enum FetchError {
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
-        "etcd did not start on the copy of data directory {0}. To see why, run `kubectl logs POD -c \
-         etcd`. The last request to etcd failed with"
+        "the temporary etcd that reads data directory {0} did not start. To see why, run \
+         `kubectl logs POD -c etcd` for the restore pod. The last request to etcd failed with"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
@@ -188,7 +188,7 @@ impl fmt::Display for NearestRestorableRevisions {
 #[derive(Debug, thiserror::Error)]
 pub struct LatestStateIncomplete {
     pub(super) gap: RevisionGap,
-    /// A newer backup that cannot be used, because the store has its manifest but not its snapshot.
+    /// The name of the backup whose snapshot file is missing, although its manifest is in the store.
     pub(super) backup: Option<String>,
 }
 
@@ -229,14 +229,14 @@ pub enum RawSnapshotError {
         /// Files near the missing snapshot, listed to help the user correct the path.
         nearby: Vec<String>,
     },
-    /// The source changed while it was being copied.
+    /// The `db` file or data directory changed while it was being copied, so a member is still writing to it.
     #[error(
         "{0} is in use by a running member: stop the member first, or take a snapshot with \
          `etcdctl snapshot save`"
     )]
     InUse(String),
-    #[error("data directory {folder} was not found on the volume. Specify the directory that \
-    contains `member` as a subdirectory{}", format_found_instead_hint(.nearby))]
+    #[error("data directory {folder} was not found on the volume{}. Specify the directory that \
+    contains `member` as a subdirectory", format_found_instead_hint(.nearby))]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.

@@ -26,23 +26,24 @@ use super::{
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
 
-/// When restoring to a point in time, the change log must have a timestamp at most this long before that time. A
-/// running archiver writes a timestamp at least every five minutes. A longer gap means that the archiver was not
-/// running, so writes may be missing and the restore is rejected.
+/// The longest allowed gap between a restore's target time and the preceding timestamp in the change log.
+///
+/// The log archiver writes a timestamp at least every five minutes. A longer gap means that the archiver was down and
+/// writes may be missing, so the restore is rejected.
 const MAX_LOG_TIMESTAMP_GAP: SignedDuration = SignedDuration::from_mins(6);
 
 #[derive(Clone, Copy)]
 pub(super) struct BackupQuery<'a> {
     /// Name of a backup, or `latest`.
     pub(super) from: &'a str,
-    /// Whether to treat `latest` in `from` as a literal backup name, and not as the alias for the newest backup.
+    /// If true, `from` is always a literal name: `latest` then means a backup called "latest", not the newest backup.
     pub(super) by_name: bool,
     pub(super) to: Option<RestoreTarget>,
     /// The path prefix of all objects in the store.
     pub(super) prefix: &'a str,
     /// The etcd version that will restore the backup. Backups from a later minor version are skipped.
     pub(super) reader: Option<EtcdVersion>,
-    /// If true, selects the previous backup plus the change log up to the requested backup. This tests the log.
+    /// Whether to test the change log, by rebuilding the requested backup from an earlier backup plus the log.
     pub(super) through_log: bool,
     /// The decryption keys. A restore to a time needs them to read the timestamps in encrypted log files.
     pub(super) keys: &'a DecryptionKeys,
@@ -100,7 +101,8 @@ async fn backup_not_found_error(
     Ok(FetchError::NotFound { name: query.from.to_owned(), cluster, others })
 }
 
-/// Returns the backups and log files that match `query` among `files`, which belong to one cluster UID.
+/// Searches one cluster's `files` for a backup and change log files that match `query`. Records the restorable
+/// revisions closest to the target in `nearest`, for the error message if nothing matches.
 async fn search_cluster_files(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -156,9 +158,9 @@ async fn search_cluster_files(
     Ok(found.collect())
 }
 
-/// Selects an earlier backup, and the log files that bring it up to the revision of `backup`. Restoring these instead
-/// of `backup` tests the change log. Returns `None` if the log has a gap, or if the earlier backup cannot be read with
-/// the etcd version and decryption keys in `query`.
+/// Selects an earlier backup and the change log files that together reproduce `backup`. Restoring them tests the log.
+///
+/// Returns `None` if the log has a gap, or if `query`'s etcd version and keys cannot read the earlier backup.
 async fn select_previous_backup_and_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
@@ -194,9 +196,10 @@ async fn select_previous_backup_and_log(
     Ok(None)
 }
 
-/// Selects a backup from which revision `to` can be restored. Prefers to replay the change log onto a backup at or
-/// before `to`, because the log also records lease TTLs. If that is not possible, selects a later backup, from which
-/// the restore removes the writes after `to`.
+/// Selects a backup from which revision `to` can be restored. In order of preference:
+/// 1. A backup at or before `to`, rolled forward with the change log.
+/// 2. A later backup, rolled back to `to`. This is less exact, because it lacks the TTLs of leases that had already
+///    ended.
 fn select_backup_for_revision(
     mut backups: Vec<StoredBackup>,
     log: &LogFilesByHistory,
@@ -233,9 +236,10 @@ fn select_backup_for_revision(
     Vec::new()
 }
 
-/// Uses the change log to find the revision that the cluster had at `time`. Takes the last timestamp in the log at or
-/// before `time`. Returns the log's `HistoryId`, the revision reached at that timestamp, and the timestamp itself.
-/// Returns `None` if the log does not cover `time`.
+/// Looks up in the change log which revision the cluster had at `time`.
+///
+/// Returns `(history, revision, timestamp)` for the log's last timestamp at or before `time`. Returns `None` if the log
+/// does not cover `time`.
 async fn revision_at_time(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,
@@ -280,8 +284,8 @@ async fn revision_at_time(
     Ok(Some((history, revision, logged)))
 }
 
-/// Reads the timestamps in the change log `file`, and returns the last one at or before `time`. Also returns the
-/// revision of the last write before that timestamp.
+/// Finds the last timestamp in the change log `file` that is at or before `time`. Returns that timestamp and the
+/// revision that the log had reached by then.
 async fn last_timestamp_before(
     store: &Arc<dyn ObjectStore>,
     keys: &DecryptionKeys,

@@ -141,9 +141,11 @@ where
 struct UntrustedCertificate(#[source] legacy::Error);
 
 impl<C> TimeoutClient<C> {
-    /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried. If the store has never
-    /// responded, a TLS error or a lasting DNS failure is taken for misconfiguration and is not retried. After a first
-    /// response, both are retried, because a starting proxy may briefly serve the wrong certificate.
+    /// Converts `error` to an `HttpError`, whose kind decides whether the request is retried.
+    ///
+    /// For TLS errors and persistent DNS failures, it matters whether the store has ever responded:
+    /// - If it has not, they suggest a misconfiguration and are not retried.
+    /// - If it has, they are retried. For example, a restarting proxy may briefly serve the wrong certificate.
     fn classify_error(&self, error: legacy::Error) -> HttpError {
         let tls_error = trust::find_tls_error(&error);
         let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);

@@ -7,7 +7,7 @@ use super::proxy::InvalidProxy;
 #[derive(Debug, thiserror::Error)]
 pub enum HttpClientError {
     /// The rustls configuration could not be built.
-    #[error("failed to configure TLS")]
+    #[error("failed to configure TLS for connections to the backup store")]
     Tls(#[from] rustls::Error),
     #[error(transparent)]
     Proxy(#[from] InvalidProxy),

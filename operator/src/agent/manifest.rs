@@ -90,8 +90,8 @@ impl ClusterPath {
         self.path_segments(prefix).map(part).collect()
     }
 
-    /// Returns the store directories that may hold the cluster's files, starting with the current directory. Older
-    /// operator releases escaped paths twice. If that gives a different path, it is returned second.
+    /// Returns the store directories that may hold the cluster's files. The first is the one that this release writes
+    /// to. Older releases percent-encoded paths twice, so their directory follows if it differs.
     pub(super) fn current_and_legacy_dirs(&self, prefix: &str) -> Vec<Path> {
         let escaped: Path = self.path_segments(prefix).collect();
         let mut folders = vec![self.store_directory(prefix), Path::from(escaped.as_ref())];
@@ -123,7 +123,8 @@ fn hash_backup_name(name: &str) -> String {
     hex::encode(&Sha256::digest(name)[..4])
 }
 
-/// Whether the name hash in `file`'s path matches the backup `name`. Also true for older paths, which have no hash.
+/// Whether `file` may belong to the backup called `name`, judging by the file name alone. File names include a hash of
+/// the backup name. Those from older releases have no hash, and so always match.
 pub(super) fn path_may_match_backup_name(file: &Path, name: &str) -> bool {
     let stem = file.filename().and_then(|it| it.split('.').next());
     let own = stem.and_then(|it| it.splitn(3, '-').nth(2));

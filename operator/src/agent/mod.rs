@@ -110,11 +110,13 @@ pub struct BackupJob {
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: ClusterPath,
-    /// Creation time of the EtcdCluster. If --time is less than 10 minutes later, and an earlier cluster of the same
-    /// name has stored a backup called --name, reuse that backup instead of taking a new one.
+    /// Creation time of the EtcdCluster. A backup requested in the cluster's first 10 minutes is assumed to be
+    /// re-applied from old manifests. If an earlier cluster with the same name stored that backup, the stored backup is
+    /// reused.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
-    /// Never take a new backup; only find the named one in the store. Used if the backup is older than the cluster.
+    /// Look up the named backup in the store instead of taking a new one. Used for an EtcdBackup that was copied from
+    /// an earlier cluster.
     #[arg(long)]
     pub only_found: bool,
     /// Name of the backup.
@@ -126,22 +128,26 @@ pub struct BackupJob {
     /// Retention policy for earlier backups, as JSON in the format of `spec.backup.keep`. By default, all are kept.
     #[arg(long, value_parser = parse_json::<Keep>)]
     pub keep: Option<Keep>,
-    /// Name of a backup that is in use and must be kept regardless of the retention policy.
+    /// Name of a backup to keep even if it has expired, because a restore test is using it.
     #[arg(long)]
     pub spare: Option<String>,
-    /// Number of quorum recoveries of the cluster so far. Required if continuous backup is to start from this backup.
+    /// Number of quorum recoveries that the cluster has had. Each recovery starts a new change log, so continuous
+    /// backup needs this number to match the backup to its log.
     #[arg(long)]
     pub recoveries: Option<u32>,
-    /// Revision or time that will be restored after this backup. Fail if the store lacks the data for that restore.
+    /// Check that the store has the data to restore to this revision or time, and fail otherwise. Used when this backup
+    /// is taken just before a restore.
     #[arg(long)]
     pub leads_to: Option<RestoreTarget>,
-    /// Backup (a name or `@latest`) to be restored afterwards. Fail if the --identity keys cannot decrypt that backup.
+    /// Check that the --identity keys can decrypt the given backup (a name or `@latest`), and fail otherwise. Used just
+    /// before that backup is restored.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
-    /// The cluster (NAMESPACE/NAME/UID) that owns the backup named by --opens. Defaults to --cluster.
+    /// The cluster whose backup will be restored (see --opens), as NAMESPACE/NAME/UID. Defaults to --cluster.
     #[arg(long, requires = "opens")]
     pub opens_of: Option<ClusterPath>,
-    /// An `age-keygen` key file, or a directory of them, used to check --leads-to or --opens; may be repeated.
+    /// An `age-keygen` key file, or a directory of them; may be repeated. Used only to check that the data for a
+    /// planned restore can be decrypted (see --leads-to and --opens).
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
     /// Compress the snapshot with zstd.
@@ -202,7 +208,8 @@ pub struct FetchJob {
     /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file; may be gzip or zip.
     #[arg(long)]
     pub file: Option<String>,
-    /// Port of the sidecar etcd that serves the data directory given by --file.
+    /// Restore a data directory (--file) by taking a snapshot from the temporary etcd that serves it on this local
+    /// port.
     #[arg(long)]
     pub served_at: Option<u16>,
     /// Name of the backup, or `latest`.
@@ -211,20 +218,19 @@ pub struct FetchJob {
     /// Treat `latest` as a literal backup name.
     #[arg(long)]
     pub by_name: bool,
-    /// Test the change log: reach the state of the --from backup by replaying the log onto the backup before it. If the
-    /// log between the two backups is incomplete, restore the --from backup directly.
+    /// Test the change log: restore the previous backup, then replay the log up to the revision of the --from backup.
+    /// If the log has a gap, restore the --from backup directly.
     #[arg(long)]
     pub through_log: bool,
     /// Backup name to report in the agent's result. Defaults to the real name of the fetched backup.
     #[arg(long)]
     pub named: Option<String>,
-    /// Revision or time to restore to, such as 2026-12-20T10:03:00Z. With `--from latest`, a backup that can reach this
-    /// target is chosen automatically. Without --to, a named backup is restored unchanged, and `--from latest` restores
-    /// everything up to the last write in the store.
+    /// Revision or time to restore to, such as 2026-12-20T10:03:00Z. With `--from latest`, a suitable backup is chosen
+    /// automatically. Defaults to the named backup's own revision, or to the last stored write with `--from latest`.
     #[arg(long)]
     pub to: Option<RestoreTarget>,
-    /// Revision at which the restored cluster starts; a large value, such as one derived from the current time, forces
-    /// clients that watched the old cluster to relist. By default, the backup's revisions are kept.
+    /// Revision at which the restored cluster starts. By default, the backup's revisions are kept. To force watchers of
+    /// the old cluster to relist, use a large value, such as one derived from the current time.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub begin_at: Option<i64>,
     /// An `age-keygen` key file, or a directory of them, for decryption; may be repeated.
@@ -248,7 +254,8 @@ pub struct FetchJob {
     /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
     pub data_dir: String,
-    /// Old data directories on the volume to delete, to free space. Each was backed up before an earlier restore.
+    /// Data directory left by an earlier restore, to delete in order to free space; may be repeated. Its data must
+    /// already be backed up.
     #[arg(long)]
     pub backed_up: Vec<String>,
 }

@@ -18,7 +18,8 @@ use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
 /// A partial upload that has not been modified for this long is considered abandoned.
 const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
 
-/// Opens the directory `path` as an object store. If `path` is `STORE_MOUNT`, written files are also fsynced.
+/// Opens the directory `path` as an object store. Writes to the backup volume (`STORE_MOUNT`) are fsynced, if its file
+/// system supports that.
 ///
 /// # Errors
 /// Fails if the directory does not exist.

@@ -9,18 +9,20 @@ use serde_json::{Value, json};
 
 use crate::api::BackupWaitReason;
 
-/// Part of the error message that reports an encrypted backup without a decryption key. The caller puts a subject
-/// before this text, such as "the backup", and puts the name of the spec field to set after it.
+/// The error text for an encrypted backup that has no decryption key. Callers add the backup and the spec field, as in
+/// `"EtcdBackup nightly {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef"`.
 pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured. Put \
     the `age-keygen` key file in a Secret, and name the Secret in";
 
-/// The end of the error message for this case: a backup has etcd authentication enabled, but the cluster to restore it
-/// into has no client certificates.
-pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "has etcd authentication enabled, so \
-     clients need certificates to log in. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
+/// The error text for restoring a backup that uses etcd authentication into a cluster without client certificates.
+/// Callers put the backup's name before this text.
+pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "was taken with etcd authentication \
+     enabled, so clients of the restored cluster need certificates to log in. \
+     Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
-pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, which it needs for backup and restore pods: start \
+pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, \
+     which it needs for backup and restore pods: start \
      the operator with --agent-image";
 
 /// The directory for an agent's temporary files.
@@ -35,11 +37,13 @@ pub const SNAPSHOT_FILE: &str = "snapshot.db";
 pub const COPIED_DATA_DIR: &str = "copied";
 /// Exit code of a log archiver that needs a new full backup before it can continue.
 pub const EXIT_NEEDS_BACKUP: u8 = 3;
-/// Exit code that asks the operator to recreate the agent's pod, because only a new pod gets new cloud credentials.
+/// Exit code that asks the operator to recreate the agent's pod. A container restart cannot fix a missing or outdated
+/// cloud identity, because the identity is injected only when a pod is created.
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
-/// The value that requests an in-place restore to the highest stored revision. No EtcdBackup can have this name.
+/// The restore annotation's target that means "the newest revision in the backup store". The `@` keeps it from clashing
+/// with the name of an EtcdBackup.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
 /// The name of the log archiver's metric that reports the last revision saved to the backup store.
@@ -64,7 +68,8 @@ pub struct Manifest {
     /// Whether the backup is a scheduled one, and so subject to the retention policy.
     #[serde(default)]
     pub scheduled: bool,
-    /// The backup's revision: the snapshot has every write up to it. Older operators' backups may have later writes.
+    /// The etcd revision of the backup. The snapshot contains every write up to this revision. A snapshot taken by an
+    /// older operator release may also contain later writes.
     pub revision: i64,
     /// The snapshot's compaction revision, or -1 if it was never compacted.
     pub compact_revision: i64,
@@ -79,7 +84,8 @@ pub struct Manifest {
     /// Whether etcd authentication was enabled. `None` if that was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// The backup's `HistoryId`, as `CLUSTER_ID-RECOVERIES`. Older releases set it only with continuous backup.
+    /// The etcd cluster ID and the number of quorum recoveries, as `CLUSTER_ID-RECOVERIES`. This links the backup to
+    /// its change log. Older releases set this field only if continuous backup was enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     pub path: String,
@@ -111,7 +117,7 @@ const REASON_SEPARATOR: &str = "\nreason=";
 pub(crate) struct AgentSuccessMessage {
     #[serde(flatten)]
     pub(crate) done: AgentOutcome,
-    /// The revision and time that a fetch agent restored. `None` for other agents, and in messages from older versions.
+    /// The revision and time that the data was restored to. Only `agent fetch` sets this, and older releases omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reached: Option<RestoredState>,
 }
@@ -125,7 +131,8 @@ impl From<AgentOutcome> for AgentSuccessMessage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RestoredState {
     pub(crate) revision: i64,
-    /// The time that was restored, if known: the data has every write that etcd acknowledged before this time.
+    /// The point in time that the data was restored to, if known. The data includes every write that etcd acknowledged
+    /// before then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<Timestamp>,
     /// Names of newer backups that were not used, because their snapshots are not in the store.

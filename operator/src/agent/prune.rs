@@ -37,7 +37,8 @@ const MAX_TERMINATION_MESSAGE_BYTES: usize = 4000;
 /// Several failures suggest that the store denies all deletions.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the backups that `retention` does not retain, and orphaned snapshots. Failed deletions are only logged.
+/// Deletes expired backups, and old snapshots that have no manifest. Returns `outcome` with the names of the deleted
+/// backups added. Failed deletions are only logged.
 pub(super) async fn prune_backups(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -89,7 +90,7 @@ async fn try_delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     }
 }
 
-/// Returns the backups that `retention` does not retain, oldest first, and the old snapshots that have no manifest.
+/// Returns the expired backups, oldest first, and the old snapshots that have no manifest.
 async fn find_prunable_files(
     store: &Arc<dyn ObjectStore>,
     job: &BackupJob,
@@ -125,15 +126,19 @@ async fn find_prunable_files(
     Ok((backups, orphaned_snapshots(&files, job.time)))
 }
 
-/// Returns the time of the oldest backup that point-in-time recovery needs to cover the last `job.log_hours` hours.
-/// This is the newest backup taken before that period. If there is none, it is the oldest backup.
+/// Returns the time of the oldest backup that point-in-time recovery still needs.
+///
+/// The recovery window is the last `job.log_hours` hours. Restoring to its start needs the last backup taken before the
+/// window. If there is no such backup, the oldest one is used.
 fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Option<Timestamp> {
     let oldest = job.time.checked_sub(SignedDuration::from_hours(job.log_hours?)).ok()?;
     times.range(..=oldest).next_back().or(times.first()).copied()
 }
 
-/// Returns the times of backups to keep because each is the first one after a gap in the change log. The log after a
-/// gap cannot be replayed onto an earlier backup. Only backups from the last `job.log_hours` hours are considered.
+/// Returns the time of the first backup after each gap in the change log.
+///
+/// These backups must be kept, because the log cannot be replayed across a gap. Only backups in the recovery window
+/// (the last `job.log_hours` hours) are considered.
 fn backups_after_log_gaps(
     backups: &[StoredBackup],
     files: &[ObjectMeta],

@@ -1,6 +1,8 @@
-//! Restores from raw snapshots, which the operator did not take: `etcdctl snapshot save` files and members' `db` files.
+//! Restores from raw snapshots: files that the user supplies, as opposed to the operator's own backups. A raw snapshot
+//! is the output of `etcdctl snapshot save`, or a member's `db` file.
 //!
-//! Invariants: a file's checksum is verified. A `db` file has no checksum, so it is checked by reading all its rows.
+//! Invariants: an `etcdctl` snapshot must match its checksum. A `db` file has no checksum, so it is checked by reading
+//! all its rows.
 
 use std::sync::Arc;
 
@@ -28,14 +30,17 @@ use crate::{
 
 const MAX_LISTED_FILES: usize = 5;
 
-/// Returns the maximum unpacked size of a compressed snapshot, so that a small file cannot fill the node's disk. The
-/// limit is above the backend `quota`, because a snapshot includes free pages, which the restore drops.
+/// Returns the size limit, in bytes, for decompressing a snapshot. Without a limit, a small compressed file could fill
+/// the node's disk.
+///
+/// The limit is higher than etcd's backend `quota`. A snapshot that exceeds the quota may still fit once the restore
+/// has dropped its free pages.
 fn unpacked_size_limit(quota: Option<u64>) -> u64 {
     const MIN_UNPACKED_LIMIT_BYTES: u64 = 10 << 30;
     quota.unwrap_or_default().saturating_mul(2).max(MIN_UNPACKED_LIMIT_BYTES)
 }
 
-/// Downloads the raw snapshot `file` into the staging directory and applies `rewrite_options` to it.
+/// Downloads the user-supplied snapshot `file` into `staging`, and rewrites it for the restore.
 pub(super) async fn fetch_raw_snapshot(
     job: &FetchJob,
     file: &str,
@@ -79,7 +84,8 @@ pub(super) struct StagedDatabaseInfo {
     pub(super) sha256: String,
 }
 
-/// Validates the staged database, rewrites it according to `rewrite_options`, and returns a manifest that describes it.
+/// Checks that the downloaded etcd database in `staging` can be restored, then rewrites it into the snapshot to
+/// restore. Returns a backup manifest that describes the database as it was downloaded.
 pub(super) async fn validate_and_rewrite_database(
     job: &FetchJob,
     database_info: StagedDatabaseInfo,
@@ -118,7 +124,8 @@ pub(super) async fn validate_and_rewrite_database(
     Ok(backup)
 }
 
-/// Returns the paths at which to look for `file`: under the store's prefix, then as given (it may include the prefix).
+/// Returns the store paths at which to look for `file`. The first is `PREFIX/file`. The second is `file` alone, in case
+/// the user has already included the store's prefix.
 pub(super) fn candidate_store_paths(store: &Store, file: &str) -> Vec<Path> {
     let file = file.trim();
     let file = file.strip_prefix(&store.url("")).unwrap_or(file);
@@ -129,7 +136,7 @@ pub(super) fn candidate_store_paths(store: &Store, file: &str) -> Vec<Path> {
     paths
 }
 
-/// Splits a user-supplied path at `/`. A segment is percent-encoded only if `object_store` would reject it as it is.
+/// Splits a user-supplied path at `/`. Percent-encodes only the segments that are invalid in an `object_store` path.
 fn path_segments(text: &str) -> Vec<PathPart<'_>> {
     let parts = text.split('/').filter(|it| !it.is_empty() && *it != ".");
     parts.map(|it| PathPart::parse(it).unwrap_or_else(|_| PathPart::from(it))).collect()
@@ -179,7 +186,8 @@ pub(super) async fn list_nearby_files(store: &Arc<dyn ObjectStore>, folder: &Pat
     Vec::new()
 }
 
-/// Accepts a file without a checksum, as `Ok(None)`, if its size fits a member's `db` file. Such files have none.
+/// Turns a failed checksum verification into `Ok(None)` if the file looks like a member's `db` file. Unlike a snapshot,
+/// a `db` file has no checksum.
 fn allow_missing_checksum(
     verification: Result<VerifiedSnapshot, SnapshotError>,
     path: &Path,

@@ -1,9 +1,8 @@
-//! Checks that a restore over a running cluster can succeed: the store must hold the data up to the restore target, and
-//! the keys must decrypt every file needed. The operator takes a safety backup before such a restore, and that backup's
-//! pod runs this check.
+//! Checks in advance that the data for an in-place restore is in the store and can be decrypted. The operator backs up
+//! the running cluster before it restores, and the pod of that safety backup runs this check.
 //!
-//! Invariants: if the safety backup fails and a decryption key is also missing, the missing key is what gets reported.
-//! Otherwise the user might skip the failed backup and start a restore that cannot succeed.
+//! Invariants: a missing decryption key is reported in preference to a failure of the safety backup itself. A user who
+//! saw only the backup failure might skip the backup, and start a restore that cannot succeed.
 
 use std::sync::Arc;
 
@@ -17,9 +16,10 @@ use super::{
     packing::DecryptionKeys,
 };
 
-/// If a restore is planned after this backup, checks that the data for the restore exists and can be decrypted.
-/// `job.leads_to` or `job.opens` names the restore target. `outcome` is the result of the backup itself, and is
-/// returned unchanged unless the check fails.
+/// Checks that the data for a planned restore is in the store and can be decrypted. The restore target is
+/// `job.leads_to` or `job.opens`. If neither is set, nothing is checked.
+///
+/// Unless the check fails, returns `outcome`, the result of the backup that precedes the restore.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,

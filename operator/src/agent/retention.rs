@@ -10,9 +10,12 @@ use crate::api::Keep;
 
 pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 
-/// Returns the times of the backups to keep. Keeps the `rule.last` newest backups. Also keeps one backup per day for
-/// the latest `rule.daily` days, and one per week for the latest `rule.weekly` weeks, always the last in that period.
-/// Days and weeks are in UTC, and those without a backup are not counted.
+/// Returns the times of the backups to keep:
+/// - the `rule.last` newest backups (at least one),
+/// - the last backup of each of the latest `rule.daily` days,
+/// - the last backup of each of the latest `rule.weekly` weeks.
+///
+/// Days and weeks are in UTC. Those without a backup are not counted.
 #[must_use]
 pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));

@@ -22,18 +22,17 @@ pub(super) struct RestoreSelection {
     pub(super) log: Vec<Path>,
     /// The revision up to which to restore. `None` restores exactly the full backup.
     pub(super) to: Option<i64>,
-    /// The revision at which to compact the restored data. Set only for a restore test that replays the change log.
-    /// That test compares the restored data with a full backup, so the data must be compacted at the same revision as
-    /// the backup was.
+    /// The revision at which to compact the restored data. Set only when a restore test rebuilds a backup from the
+    /// change log. The rebuilt data can match that backup only if both are compacted at the same revision.
     pub(super) compact: Option<i64>,
-    /// The time up to which the restored data will contain every acknowledged write.
+    /// The point in time that the data will be restored to, if known. Every write acknowledged before then is included.
     pub(super) time: Option<Timestamp>,
     /// Names of backups that were closer to the restore target but were skipped because their snapshot file is missing.
     pub(super) skipped: Vec<String>,
 }
 
 impl RestoreSelection {
-    /// Returns a selection that restores the backup `backup`, then replays the change log `files` up to revision `target_revision`.
+    /// Returns a selection that restores `backup`, then replays the change log `files` up to `target_revision`.
     pub(super) fn with_log_files(
         backup: StoredBackup,
         files: Vec<LogFileRangeAndPath>,
@@ -92,7 +91,7 @@ pub(super) fn log_files_of_same_history<'a>(
     history_id_of(backup).and_then(|it| log.get(&it)).map_or(&[], Vec::as_slice)
 }
 
-/// Selects the full backup `backup` plus the change log files after it, up to the first gap in the log.
+/// Selects `backup` plus the change log files after it, up to the first gap in the log.
 pub(super) fn select_backup_and_later_log(
     backup: StoredBackup,
     log: &LogFilesByHistory,

@@ -22,14 +22,15 @@ use crate::tls::hex;
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const CHECKSUM_BYTES: usize = 32;
-/// The size of an etcd database is always a multiple of this value. If a file is 32 bytes longer than such a multiple,
-/// it ends with a checksum. `etcdctl` uses the same test.
+/// Every etcd database's size is a multiple of this many bytes. A snapshot appends a 32-byte checksum, so
+/// `size % 512 == 32` shows that a file has a checksum. `etcdctl` detects the checksum in the same way.
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
 /// The minimum part size of a multipart upload. A part is buffered in memory, so only huge files use larger parts.
 const MIN_PART_BYTES: u64 = 8 << 20;
-/// The maximum number of parts in one multipart upload; stores allow at most 10,000. Some stores also require parts of
-/// equal size. The part size is therefore computed up front, from the file size and this limit.
+/// The most parts that one upload is split into. This stays below the object stores' limit of 10,000.
+///
+/// The part size is computed up front from this value, because some stores require parts of equal size.
 const MAX_UPLOAD_PARTS: u64 = 9_000;
 const MAX_CONCURRENT_PARTS: usize = 3;
 
@@ -37,15 +38,15 @@ const MAX_CONCURRENT_PARTS: usize = 3;
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The member rejected the request, or the stream broke.
-    #[error("the member's snapshot stream failed")]
+    #[error("etcd rejected the request or the transfer was interrupted")]
     Member(#[source] Box<etcd_client::Error>),
-    #[error("the member sent nothing for {SNAPSHOT_IDLE_TIMEOUT:?}")]
+    #[error("etcd sent no data for {SNAPSHOT_IDLE_TIMEOUT:?}")]
     Silent,
     #[error("the snapshot is truncated after {0} bytes")]
     Incomplete(u64),
     #[error("the snapshot does not match its checksum")]
     Damaged,
-    #[error("failed to write the snapshot to the staging directory")]
+    #[error("the received data could not be saved in the pod's temporary directory")]
     Staging(#[source] object_store::Error),
 }
 
@@ -134,7 +135,8 @@ fn upload_part_size(size: u64) -> u64 {
     size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_PART_BYTES)
 }
 
-/// Completes the upload if `write_result` is `Ok`. Otherwise aborts it, because stores keep and bill for incomplete parts.
+/// Completes the upload if `write_result` is `Ok`. Otherwise aborts the upload, because stores keep and bill for
+/// incomplete parts.
 pub(super) async fn finish_or_abort_upload<T, E>(
     mut writer: BufWriter,
     write_result: Result<T, E>,

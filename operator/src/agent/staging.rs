@@ -21,15 +21,17 @@ use crate::database::{Database, ReplaySource, RewriteOptions, rewrite_with_repla
 /// The file name of a downloaded snapshot in the staging directory, before it is rewritten for the restore.
 pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 
-/// Magic bytes and names of compression and archive formats that cannot be restored. gzip and zip are supported, but
-/// not inside another archive.
+/// The magic bytes and names of file formats that cannot be restored.
+///
+/// A file is checked against this list after it has been unpacked. The gzip and zip entries thus match only nested
+/// archives, such as a gzip file inside a zip file.
 const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
-    (GZIP_MAGIC, "gzip inside another format"),
+    (GZIP_MAGIC, "`nested gzip`"),
     (b"-----BEG", "ASCII armor"),
     (b"\xfd7zXZ", "xz"),
     (b"BZh", "bzip2"),
-    (ZIP_MAGIC, "zip inside another format"),
+    (ZIP_MAGIC, "`nested zip`"),
     (b"\x04\x22\x4d\x18", "lz4"),
 ];
 
@@ -77,8 +79,9 @@ fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> 
     })
 }
 
-/// Downloads the file `source`, decrypts and decompresses it, and saves it as `staged_name` in `staging`. Then checks the
-/// snapshot's checksum and passes the result to `verify`. If `verify` returns an error, the file is discarded.
+/// Downloads, decrypts and decompresses the snapshot `source`, and saves it as `staged_name` in `staging`.
+///
+/// `verify` receives the result of the checksum check. If `verify` returns an error, the file is discarded.
 pub(super) async fn download_to_staging<T>(
     store: &Arc<dyn ObjectStore>,
     source: &Path,
@@ -92,7 +95,9 @@ pub(super) async fn download_to_staging<T>(
     stage_snapshot(chunks, source, staging, staged_name, verify).await
 }
 
-/// Saves `chunks`, the unpacked content of the file `source`, as `staged_name` in `staging`. See [`download_to_staging`].
+/// Writes the snapshot in `chunks` to the file `staged_name` in `staging`. `source` names the snapshot in errors.
+///
+/// `verify` receives the result of the checksum check. If `verify` returns an error, the file is discarded.
 pub(super) async fn stage_snapshot<T>(
     mut chunks: ChunkStream,
     source: &Path,
@@ -118,8 +123,9 @@ pub(super) async fn stage_snapshot<T>(
     snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)?
 }
 
-/// Builds the snapshot to restore by applying `options` to the downloaded snapshot, then deletes the downloaded files. If
-/// `log` is `Some((revision, files))`, also adds the writes after `revision` from those change log files.
+/// Rewrites the downloaded snapshot into the snapshot to restore, then deletes the downloaded files.
+///
+/// `log` optionally holds the snapshot's revision, and the change log files to replay after that revision.
 pub(super) async fn rewrite_snapshot(
     staging: &Arc<dyn ObjectStore>,
     options: RewriteOptions,

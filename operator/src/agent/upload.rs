@@ -15,7 +15,8 @@ use super::{
     snapshot,
 };
 
-/// Compresses, encrypts and uploads the staged snapshot to `manifest.path`, then verifies the stored size.
+/// Uploads the snapshot `file` from `staging` to `manifest.path` in `store`, then verifies the stored size. `packer`
+/// compresses and encrypts the data on the way, if so configured.
 pub(super) async fn upload_snapshot(
     staging: &Arc<dyn ObjectStore>,
     file: &Path,

@@ -149,9 +149,9 @@ pub enum BackupWaitReason {
     MemberUnavailable,
     /// The store did not accept the snapshot.
     UploadFailed,
-    /// This is the safety backup before a restore, and the data to be restored is missing or cannot be decrypted.
+    /// The data to restore is missing or cannot be decrypted. Applies only to the backup taken before a restore.
     RestoreSourceUnusable,
-    /// This is the safety backup before a restore. It needs etcdutl, which the members' container image lacks.
+    /// The members' container image lacks etcdutl. Applies only to the backup taken before a restore.
     EtcdutlMissing,
     /// The backup pod failed for another reason.
     AttemptFailed,
@@ -169,8 +169,9 @@ impl EtcdBackupStatus {
     }
 }
 
-/// The annotation that records when a completed EtcdBackup was requested. The request time identifies the backup in the
-/// store. A copy of the object has a new creation timestamp, so it needs this annotation to find the original backup.
+/// The annotation that records when a completed EtcdBackup was requested. This time identifies the backup in the store.
+///
+/// The creation timestamp is not enough, because it changes when a user exports the EtcdBackup and creates it again.
 pub(crate) const REQUESTED_AT_ANNOTATION: &str = "etcd.etcd.io/asked-at";
 
 impl EtcdBackup {
@@ -181,7 +182,8 @@ impl EtcdBackup {
         annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
-    /// Whether this object was copied from another EtcdBackup: its `asked-at` annotation is older than the object.
+    /// Whether this object is a copy of an earlier EtcdBackup. A copy keeps the original's request time in the
+    /// `asked-at` annotation, so that time is before the copy's creation timestamp.
     pub(crate) fn is_copied_object(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }

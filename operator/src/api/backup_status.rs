@@ -20,7 +20,7 @@ pub struct BackupStatus {
     /// Revision up to which the latest backup contains every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
-    /// Time at which the latest scheduled backup that the operator started was due.
+    /// Scheduled time of the last backup that was started by the cron schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,
@@ -52,7 +52,7 @@ pub struct ContinuousStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillStatus {
-    /// Time at which the latest restore test (drill) that the operator started was due.
+    /// Scheduled time of the most recently started restore test (drill).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub scheduled: Option<Time>,

@@ -26,10 +26,10 @@ pub struct Join {
     /// discovered from it.
     #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 512)))]
     pub endpoints: Vec<String>,
-    /// Secret in the same namespace, needed if the running cluster uses TLS or authentication. Requires `spec.tls`. For
-    /// the operator's access, provide a client's `ca.crt`, `tls.crt` and `tls.key`, or `username` and `password`, or
-    /// both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit `peer-ca.key` if the old members trust
-    /// this cluster's peer CA.
+    /// Secret with credentials for the running cluster, needed if that cluster uses TLS or authentication. Must be in
+    /// the same namespace, and requires `spec.tls`. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
+    /// login (`username`, `password`), or both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit
+    /// `peer-ca.key` if the old members trust this cluster's peer CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretReference>,
 }
@@ -70,9 +70,9 @@ pub struct Restore {
     #[serde(default = "default_backup_name")]
     #[schemars(length(min = 1, max = 253))]
     pub from: String,
-    /// Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
-    /// whole backup is restored. If unset and `from` is `latest`, all later writes that continuous backup has stored
-    /// are restored too.
+    /// The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup. By
+    /// default, the whole backup is restored. With `from: latest`, the default also includes all later writes that
+    /// continuous backup has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::integer_or_string")]
     pub to: Option<serde_json::Value>,

@@ -1,8 +1,11 @@
-//! A hash of the last revision in an encrypted log file. The hash is part of the file name:
-//! `FIRST-LAST-UNTIL-HASH.jsonl.zst.age`. After a restart, the archiver must check that the cluster still matches the
-//! log. It cannot decrypt the log, so it compares this hash instead.
+//! Fingerprints (hashes) that let a restarted log archiver check that the cluster still matches an encrypted change
+//! log.
 //!
-//! Invariants: the hash omits the contents of keys and values. Otherwise, a file name would let anyone test guesses.
+//! The archiver cannot decrypt the log. Each file's name therefore includes a hash of the writes in the file's last
+//! revision: `FIRST-LAST-UNTIL-HASH.jsonl.zst.age`.
+//!
+//! Invariants: the contents of keys and values are not hashed. Otherwise, anyone who sees a file name could guess a
+//! secret value and confirm the guess against the hash.
 
 use object_store::path::Path;
 use sha2::{Digest, Sha256};
@@ -10,12 +13,14 @@ use sha2::{Digest, Sha256};
 use super::LOG_FILE_SUFFIX;
 use crate::{agent::manifest::replace_suffix, api::ENCRYPTED_SUFFIX, database::WriteEvent};
 
-/// A hash that identifies the puts of one revision. It covers each put's metadata, key length and value length.
+/// A hash of the puts in one etcd revision. It covers their metadata and the lengths of their keys and values, but not
+/// the contents, which may be secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct RevisionFingerprint(u32);
 
 impl RevisionFingerprint {
-    /// Hashes the puts in `writes`. Skips deletions, because etcd may not resend them after compacting their revision.
+    /// Hashes the puts in `writes`. Deletions are skipped so that the hash stays reproducible: once etcd has compacted
+    /// at a revision, a watch may no longer return that revision's deletions.
     pub(in super::super) fn from_writes(writes: &[WriteEvent]) -> Self {
         let mut hash = Sha256::new();
         for WriteEvent { kv, .. } in writes.iter().filter(|it| !it.is_deletion) {
@@ -41,7 +46,8 @@ impl RevisionFingerprint {
         Some(Self::split_off_fingerprint(file.filename()?)?.1)
     }
 
-    /// Splits an encrypted log file's name into `FIRST-LAST-UNTIL` and the fingerprint.
+    /// Splits an encrypted log file's name into its stem and its fingerprint. For example,
+    /// `7-9-20261220T100300Z-000000ab.jsonl.zst.age` gives `7-9-20261220T100300Z` and `0xab`.
     pub(super) fn split_off_fingerprint(name: &str) -> Option<(&str, Self)> {
         let (span, own) =
             name.strip_suffix(ENCRYPTED_SUFFIX)?.strip_suffix(LOG_FILE_SUFFIX)?.rsplit_once('-')?;

@@ -1,10 +1,13 @@
 //! The change log: every write since a full backup, stored in small files for point-in-time recovery.
 //!
-//! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`. HISTORY is a [`HistoryId`], FIRST and
-//! LAST are revisions, and UNTIL is a time. The name of an encrypted file also has a [`RevisionFingerprint`].
+//! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`, so a listing shows what is stored:
+//! - HISTORY is a [`HistoryId`], which changes with each restore or quorum recovery.
+//! - FIRST and LAST are revisions. The file holds both, and every revision between them.
+//! - UNTIL is a time. Every write that etcd acknowledged before UNTIL has a revision of at most LAST.
 //!
-//! Invariants: each file is written once, atomically, and is self-contained. It has every revision from FIRST to LAST.
-//! etcd acknowledged no revision above LAST before UNTIL. The file names alone thus show which revisions are stored.
+//! The name of an encrypted file also has a [`RevisionFingerprint`].
+//!
+//! Invariants: each file is written once, atomically, and is self-contained.
 
 mod chain;
 mod fingerprint;
@@ -34,9 +37,11 @@ const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
 /// The timestamp format in log file names, the same as for full backups.
 const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
-/// Identifies a period during which each revision number has only one meaning in a cluster. A restore starts a new
-/// period, with a new etcd cluster ID. A quorum recovery also starts a new period, because it may reuse revision
-/// numbers. It keeps the cluster ID, so `recoveries` tells the periods apart.
+/// Identifies one unbroken revision history of a cluster. Revision numbers are unique only within a history.
+///
+/// Two events start a new history:
+/// - A restore, which changes the etcd cluster ID (`cluster`).
+/// - A quorum recovery, which may reuse revision numbers. It keeps the cluster ID and increments `recoveries`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HistoryId {
     pub cluster: u64,
@@ -46,7 +51,7 @@ pub struct HistoryId {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid cluster history ID. Expected a hexadecimal cluster ID, a hyphen and \
-    the number of quorum recoveries")]
+    the number of quorum recoveries, such as 7c1e-0")]
 pub struct InvalidHistoryId(String);
 
 impl fmt::Display for HistoryId {

@@ -10,7 +10,8 @@ use futures::{
 use super::LogEntry;
 use crate::agent::packing::{ChunkStream, UnpackError, decompress_stream};
 
-/// The longest log line accepted. Far above etcd's recommended maximum request of 10 MiB (14 MiB in base64).
+/// The maximum length of a change log line. A line holds at most one write, so this is ample: etcd recommends requests
+/// of at most 10 MiB, which is 14 MiB in base64.
 const MAX_LINE_BYTES: usize = 256 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -37,9 +38,11 @@ pub(in super::super) fn read_entries(
 
 struct EntryReader {
     chunks: ChunkStream,
-    /// Decompressed bytes. The next line starts at index `at`, and `text[at..seen]` is known to contain no newline.
+    /// The buffer of decompressed bytes.
     text: Vec<u8>,
+    /// The index in `text` at which the next line starts.
     at: usize,
+    /// The index in `text` at which the search for a newline resumes.
     seen: usize,
 }
 

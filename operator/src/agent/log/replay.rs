@@ -1,6 +1,6 @@
-//! Converts the watch events in change log files back into etcd database rows, to append to a full backup.
+//! Converts the watch events in change log files into etcd database rows, which a restore appends to a full backup.
 //!
-//! Invariants: each revision is emitted once and without gaps, even if files overlap.
+//! Invariants: each revision is replayed only once, even if several files contain it. A missing revision is an error.
 
 use std::{error::Error, sync::Arc};
 
@@ -24,7 +24,8 @@ pub(in super::super) enum ReplayError {
     Gap { file: String, found: i64, last: i64 },
 }
 
-/// Streams the rows and leases that `files` contain after revision `after`. The files must be in replay order.
+/// Reads the change log `files`, and streams their leases and their writes after revision `after`. Each write becomes
+/// an etcd database row. `files` must be in revision order.
 pub(in super::super) fn replay_log(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
@@ -49,7 +50,7 @@ enum ReplayInput {
 struct ReplayCursor {
     file: Path,
     last: i64,
-    /// How many writes of revision `last` the current file has supplied. Also the sub-revision of the next such write.
+    /// The sub-revision for the next write of revision `last`. It counts that revision's writes replayed from `file`.
     writes: i64,
 }
 

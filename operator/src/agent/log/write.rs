@@ -22,7 +22,7 @@ pub(in super::super) struct LogFileBuilder {
     last: i64,
     /// The time in the most recent timestamp line of the file.
     dated: Timestamp,
-    /// The arrival time of the newest revision, if no timestamp line has been written since that revision.
+    /// When the newest revision was received from etcd. Reset to `None` when the next timestamp line is written.
     received: Option<Timestamp>,
 }
 
@@ -70,9 +70,10 @@ impl LogFileBuilder {
         Ok(())
     }
 
-    /// Completes the file: appends `now` as its last timestamp, and returns its revision range and compressed bytes.
-    /// `until` is recorded as the file's end time. The caller must ensure that the log already holds every write that
-    /// etcd acknowledged before `until`.
+    /// Ends the file with a timestamp line for `now`, and returns its revision range and compressed bytes.
+    ///
+    /// `until` is the time up to which the log is complete: the caller must already have logged every write that etcd
+    /// acknowledged before then.
     pub(in super::super) fn finish(
         mut self,
         until: Timestamp,

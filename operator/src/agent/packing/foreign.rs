@@ -1,6 +1,6 @@
 //! Unpacks snapshots that other tools have compressed: gzip (Gardener) and zip (k3s, RKE2).
 //!
-//! Invariants: the format's own checksum is verified, and no more than the limit is ever unpacked.
+//! Invariants: the gzip or zip checksum is verified. Unpacking fails once the output exceeds the caller's size limit.
 
 use std::{io, sync::Arc};
 
@@ -77,7 +77,7 @@ async fn unzip(
     Ok(read_in_chunks(archive.file_oneshot(index).await?))
 }
 
-/// Whether `entry` is neither a directory nor metadata that the macOS Finder adds.
+/// Whether the zip `entry` is an ordinary file, as opposed to a directory or macOS Finder metadata.
 fn is_data_file(entry: &CDR) -> bool {
     let name = entry.insecure_file_name.as_bytes();
     !name.ends_with(b"/") && !name.starts_with(b"__MACOSX/")

@@ -1,7 +1,7 @@
 //! Loads `age` secret keys (identities) from files, and reports the likely cause when no key decrypts a backup.
 //!
-//! Invariants: error messages never include a key file's contents. Loading skips any text that is not a valid key. If
-//! none of the loaded keys then decrypts the backup, the error mentions that a key was malformed.
+//! Invariants: error messages never include a key file's contents. A malformed key is skipped, and is reported only if
+//! no other key decrypts the backup.
 
 use object_store::{ObjectStoreExt, path::Path};
 
@@ -26,17 +26,17 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef. For a new cluster, use \
-         spec.bootstrap.restore.identitySecretRef instead. On the command line, use --identity FILE"
+         Secret in spec.backup.identitySecretRef (for a new cluster, \
+         spec.bootstrap.restore.identitySecretRef). If you run the agent by hand, pass --identity FILE"
     )]
     NotNamed,
     #[error(
         "the Secret named in identitySecretRef is missing or has no {SECRET_KEY_PREFIX} line. Create \
-         the Secret from the `age-keygen` key file, without a passphrase. On the command line, check \
+         the Secret from the `age-keygen` key file, without a passphrase. If you run the agent by hand, check \
          the --identity file instead"
     )]
     NoKey,
-    /// Decryption failed, and a key file contains a malformed secret key, which may be the one that was needed.
+    /// A key file contains a malformed secret key, and none of the valid keys decrypts the backup.
     #[error(
         "the secret key on line {line} of {file} is truncated or malformed. Copy the key again"
     )]

@@ -1,6 +1,6 @@
 //! Compresses and encrypts a file as a stream.
 //!
-//! Invariants: an invalid `age` public key is an error. The key is never skipped, and neither is encryption.
+//! Invariants: an invalid `age` public key is an error. There is no fallback to the remaining keys or to plaintext.
 
 use std::{
     io::{self, Write},
@@ -93,7 +93,8 @@ impl CompressingEncryptor {
     }
 }
 
-/// A shared output buffer, needed because `age` returns its inner writer only at the end of the file.
+/// A byte buffer from which encrypted output can be taken while `age` is still writing to it. It must be shared,
+/// because `age` owns its output writer until the file ends.
 #[derive(Clone, Default)]
 struct SharedBuffer(Arc<Mutex<Vec<u8>>>);
 

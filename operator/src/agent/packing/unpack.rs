@@ -16,7 +16,7 @@ use zstd::stream::raw::{Decoder, Operation};
 use super::{DecryptionKeyError, DecryptionKeys};
 use crate::agent::retry;
 
-/// The number of bytes unpacked at a time, equal to the chunk size of `age`.
+/// The number of bytes decrypted or decompressed at a time. Matches the chunk size of the `age` encryption format.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
@@ -47,7 +47,8 @@ pub enum UnpackError {
 }
 
 impl From<io::Error> for UnpackError {
-    /// Converts an I/O error from a decoder to the error inside it, or else to a truncation or corruption error.
+    /// Converts an I/O error from decryption or decompression. If `error` wraps an `UnpackError` or a store error,
+    /// returns the wrapped error. Any other error means that the file is truncated or corrupt.
     fn from(error: io::Error) -> Self {
         let inner = error.downcast().or_else(|error| error.downcast().map(Self::Store));
         inner.unwrap_or_else(|error| match error.kind() {

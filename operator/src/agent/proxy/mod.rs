@@ -38,8 +38,8 @@ const PROXY_ENV_VARS: [&str; 4] = ["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO
 /// The addresses of the EKS Pod Identity agent. They are node-local, so no proxy can reach them.
 const EKS_POD_IDENTITY_HOSTS: &str = "169.254.170.23,fd00:ec2::23";
 
-/// Picks the proxy settings out of the environment `environment`, and strips their credentials. The result is therefore safe to
-/// pass to pods in any namespace.
+/// Returns the proxy variables in `environment`, such as `HTTPS_PROXY`. Credentials are removed from the URLs, so that
+/// the result is safe to pass to pods in any namespace.
 #[must_use]
 pub fn proxy_variables(
     environment: impl IntoIterator<Item = (String, String)>,
@@ -104,7 +104,7 @@ impl ProxyRules {
 
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidProxy {
-    /// The value is not a URL.
+    /// The named proxy environment variable does not hold a valid URL.
     #[error(
         "environment variable {0} is not a valid proxy URL (such as http://proxy.example.org:3128)"
     )]

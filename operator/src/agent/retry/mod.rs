@@ -13,8 +13,10 @@ use object_store::{
     BackoffConfig, GetOptions, GetRange, ObjectStore, Result, RetryConfig, path::Path,
 };
 
-/// How long a failed request to the backup store is retried. Retries reuse the first attempt's signature and token. A
-/// Google token may expire five minutes after that attempt, so this value must stay below five minutes.
+/// How long a failed request to the backup store is retried.
+///
+/// Must stay below five minutes. Retries reuse the first attempt's signature and access token, and a Google Cloud token
+/// may have only five minutes left at that first attempt.
 pub(super) const STORE_RETRY_TIMEOUT: Duration = Duration::from_secs(270);
 
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);

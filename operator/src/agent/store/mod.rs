@@ -1,9 +1,10 @@
 //! Opens a backup store (S3, GCS, Azure or a volume), and adds configuration hints to its errors.
 //!
-//! Invariants: credentials come only from the user's Secret or ServiceAccount, never from the node, which may have
-//! permissions that the user lacks. Opening a bucket includes a trial listing, because backups are found by listing. If
-//! the trial fails, opening fails. The exception is "access denied": credentials that can write but not list are enough
-//! for most backups.
+//! Invariants:
+//! - Credentials come only from the user's Secret or ServiceAccount. The node's credentials are never used, because the
+//!   node may have permissions that the user lacks.
+//! - Opening a bucket fails if listing it fails, because backups are found by listing. Only "access denied" is
+//!   tolerated, because most backups need just write access.
 
 mod identity;
 
@@ -50,8 +51,8 @@ pub enum StoreError {
     NotIdentified(#[source] object_store::Error),
     /// The endpoint is not Azure Blob Storage, so it must not receive the workload identity token.
     #[error(
-        "the store's ServiceAccount can only be used with Azure Blob Storage, not with the \
-         endpoint {0}: remove endpoint from the store configuration, or use an account key"
+        "endpoint {0} is not an Azure Blob Storage domain, so the ServiceAccount token cannot be \
+         sent to it: remove endpoint from the store configuration, or use an account key"
     )]
     NotOfAzure(String),
     /// The store's configuration is invalid, or its directory cannot be opened.
@@ -138,7 +139,8 @@ pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
         Some((_, advice)) => {
-            format!("{advice} in the store configuration to fix this error: {message}")
+            format!("the store rejected a request: {advice} in the store configuration. \
+                The error was: {message}")
         }
         None => message,
     }
@@ -152,7 +154,8 @@ fn required_env_var<'a>(
     trimmed_non_empty(value).ok_or(StoreError::NoCredentials(variable))
 }
 
-/// Trims whitespace and trailing slashes, and lowercases the scheme or defaults it to `https`.
+/// Normalizes an endpoint URL: trims whitespace and trailing slashes, and lowercases the scheme. Adds `https://` if the
+/// URL has no scheme.
 fn normalize_endpoint(endpoint: &str) -> String {
     let endpoint = endpoint.trim().trim_end_matches('/');
     match endpoint.split_once("://") {
@@ -179,7 +182,8 @@ fn trimmed_non_empty(text: Option<&str>) -> Option<&str> {
 
 type OpenStoreResult = Result<Arc<dyn ObjectStore>, StoreError>;
 
-/// Fetches credentials once, so that a failure is attributed to the identity provider and not later to the store.
+/// Checks that the cloud provider issues credentials. Without this check, a credentials problem would surface later and
+/// look like a failure of the store.
 async fn check_credentials<C>(
     credentials: &Arc<dyn CredentialProvider<Credential = C>>,
 ) -> Result<(), StoreError> {

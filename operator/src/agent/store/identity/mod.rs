@@ -42,7 +42,7 @@ const AWS_IDENTITY_ENV_VARS: &[&[(&str, AmazonS3ConfigKey)]] = &[
 const AWS_CREDENTIALS_URI_ENV_VAR: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 const AWS_STS_URL_ENV_VAR: &str = "AWS_ENDPOINT_URL_STS";
 
-/// Returns the AWS domain for `region`. China and the European Sovereign Cloud have their own.
+/// Returns the DNS domain of AWS in `region`: `amazonaws.com`, except in China and the European Sovereign Cloud.
 pub(super) fn aws_domain(region: &str) -> &'static str {
     match region.split('-').next() {
         Some("cn") => "amazonaws.com.cn",
@@ -168,7 +168,8 @@ impl GoogleTokenProvider {
         Self { http, audience, token_file, retries, latest: Mutex::new(None) }
     }
 
-    /// Exchanges the token, and retries transient failures with the same backoff and time limit as store requests.
+    /// Exchanges the ServiceAccount token for a Google access token. Retries transient failures with the same backoff
+    /// and time limit as store requests.
     async fn exchange_with_retries(&self) -> Result<ExpiringToken, TokenExchangeError> {
         let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
         let (start, mut delay) = (Instant::now(), backoff.init_backoff);
