@@ -17,16 +17,16 @@ const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1)
 /// The status, reason and message of the `BackedUp` condition.
 type BackedUpCondition = (bool, &'static str, String);
 
-/// Returns the time at which the backup taken at `last` gets so old that `BackedUp` turns false, or `None` if never.
-fn backup_stale_time(backups: &BackupsView, last: Timestamp) -> Option<Timestamp> {
+/// Returns the time at which the backup taken at `taken_at` gets so old that `BackedUp` turns false, or `None` if never.
+fn backup_stale_time(backups: &BackupsView, taken_at: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
         let age = age.to_duration(jiff::SpanRelativeTo::days_are_24_hours());
-        return last.checked_add(age.ok()?).ok();
+        return taken_at.checked_add(age.ok()?).ok();
     }
     let schedule: Schedule = backups.options.schedule.as_ref()?.parse().ok()?;
-    let second = schedule.next_after(schedule.next_after(last)?)?;
+    let second = schedule.next_after(schedule.next_after(taken_at)?)?;
     second.checked_add(MISSED_BACKUP_GRACE_PERIOD).ok()
 }
 
@@ -66,13 +66,13 @@ pub fn backed_up_condition(
 
 fn with_drill_warning(
     backups: &BackupsView,
-    (holds, reason, mut message): BackedUpCondition,
+    (is_backed_up, reason, mut message): BackedUpCondition,
 ) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
         message = format!("{message}. The last drill (restore test) ended with a warning: {warning}");
     }
-    (holds, reason, message)
+    (is_backed_up, reason, message)
 }
 
 fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {

@@ -72,15 +72,15 @@ impl EtcdOptionDefaults {
         }
     }
 
-    /// Returns `options` with the defaults filled in, for volumes of `volume` bytes.
+    /// Returns `options` with the defaults filled in, for volumes of `volume_bytes`.
     #[must_use]
-    pub fn fill_in_etcd_options(self, options: &EtcdOptions, volume: i128) -> EtcdOptions {
+    pub fn fill_in_etcd_options(self, options: &EtcdOptions, volume_bytes: i128) -> EtcdOptions {
         let mut options = options.clone();
         if [Self::Etcd, Self::Joined].contains(&self) {
             return options;
         }
-        let volume = volume - extra_wal_bytes(&options.flags);
-        options.quota_backend_bytes.get_or_insert(default_backend_quota_bytes(volume));
+        let volume_bytes = volume_bytes - extra_wal_bytes(&options.flags);
+        options.quota_backend_bytes.get_or_insert(default_backend_quota_bytes(volume_bytes));
         options.snapshot_count.get_or_insert(DEFAULT_SNAPSHOT_COUNT);
         options.compact_hash_check.get_or_insert(true);
         let history = match options.auto_compaction_mode {
@@ -103,10 +103,10 @@ pub(crate) fn required_volume_bytes(database_bytes: i64) -> i128 {
     WAL_RESERVED_BYTES + 2 * i128::from(database_bytes)
 }
 
-/// Returns the default backend quota for a volume of `volume` bytes: half of the space available to the database. The
+/// Returns the default backend quota for a volume of `volume_bytes`: half of the space available to the database. The
 /// other half is for the second copy that etcd writes when it defragments or receives a snapshot.
-fn default_backend_quota_bytes(volume: i128) -> i64 {
-    let quota = (database_capacity_bytes(volume) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
+fn default_backend_quota_bytes(volume_bytes: i128) -> i64 {
+    let quota = (database_capacity_bytes(volume_bytes) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
     i64::try_from(quota).unwrap_or(i64::MAX)
 }
 

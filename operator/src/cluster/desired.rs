@@ -174,10 +174,10 @@ pub enum PeerListeners {
 }
 
 impl PeerListeners {
-    /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`over_tls`).
+    /// Returns the listeners that members need, given how `peers` connect now and whether TLS is desired (`wants_tls`).
     #[must_use]
-    pub fn for_tls_migration(peers: PeerConnections, over_tls: bool) -> Self {
-        match (over_tls, peers) {
+    pub fn for_tls_migration(peers: PeerConnections, wants_tls: bool) -> Self {
+        match (wants_tls, peers) {
             (true, PeerConnections::Secure) => Self::Secure,
             (false, PeerConnections::Plain) => Self::Plain,
             _ => Self::Both,

@@ -122,10 +122,10 @@ impl ClusterIdentity {
     }
 
     /// Returns the temporary etcd name that a member uses while it recovers a lost quorum with `force-new-cluster`.
-    /// `recovery` numbers the cluster's quorum recoveries, so that each one uses a different name.
+    /// `recovery_number` numbers the cluster's quorum recoveries, so that each one uses a different name.
     #[must_use]
-    pub fn recovery_member_name(&self, ordinal: u32, recovery: u32) -> String {
-        format!("{}.recovery-{recovery}", self.member_name(ordinal))
+    pub fn recovery_member_name(&self, ordinal: u32, recovery_number: u32) -> String {
+        format!("{}.recovery-{recovery_number}", self.member_name(ordinal))
     }
 
     /// Parses the recovery number from a name built by [`ClusterIdentity::recovery_member_name`].
@@ -317,22 +317,22 @@ impl ClusterIdentity {
         compute_etcd_cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
-    /// Whether the member ID `member` and the cluster ID `cluster` show that member 0 bootstrapped a one-member
+    /// Whether the member ID `member_id` and the cluster ID `cluster_id` show that member 0 bootstrapped a one-member
     /// cluster. etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then,
     /// so the IDs are computed for both forms of the URL.
     #[must_use]
-    pub fn is_single_member_bootstrap(&self, member: u64, cluster: u64) -> bool {
+    pub fn is_single_member_bootstrap(&self, member_id: u64, cluster_id: u64) -> bool {
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
-        cluster == compute_etcd_cluster_id(vec![member])
-            && [false, true].map(first).contains(&member)
+        cluster_id == compute_etcd_cluster_id(vec![member_id])
+            && [false, true].map(first).contains(&member_id)
     }
 
-    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. `replaces` is the old etcd cluster ID if the
-    /// restore overwrites a running cluster. The token then includes `replaces` and `backup`, so that each restore gets
+    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. `replaced_cluster_id` is the old etcd cluster ID if the
+    /// restore overwrites a running cluster. The token then includes `replaced_cluster_id` and `backup`, so that each restore gets
     /// new IDs and data directories.
     #[must_use]
-    pub fn restore_cluster_token(&self, backup: &str, replaces: Option<&String>) -> String {
-        match replaces {
+    pub fn restore_cluster_token(&self, backup: &str, replaced_cluster_id: Option<&String>) -> String {
+        match replaced_cluster_id {
             None => self.uid.clone(),
             Some(earlier) => format!("{}-{earlier}-{backup}", self.uid),
         }
@@ -343,9 +343,9 @@ impl ClusterIdentity {
     pub fn restored_cluster_and_member_id(
         &self,
         backup: &str,
-        replaces: Option<&String>,
+        replaced_cluster_id: Option<&String>,
     ) -> (u64, u64) {
-        let member = self.member_id(0, &self.restore_cluster_token(backup, replaces));
+        let member = self.member_id(0, &self.restore_cluster_token(backup, replaced_cluster_id));
         (compute_etcd_cluster_id(vec![member]), member)
     }
 }
@@ -362,8 +362,8 @@ pub fn domain_from_status(cluster: &EtcdCluster) -> Option<&str> {
 /// Extracts the cluster's DNS domain from a pod's `/etc/resolv.conf`, where the kubelet lists the search domains
 /// `NAMESPACE.svc.DOMAIN`, `svc.DOMAIN` and `DOMAIN`.
 #[must_use]
-pub fn domain_from_resolv_conf(resolver: &str) -> Option<&str> {
-    let search_lines = resolver.lines().filter_map(|line| line.trim().strip_prefix("search"));
+pub fn domain_from_resolv_conf(resolv_conf: &str) -> Option<&str> {
+    let search_lines = resolv_conf.lines().filter_map(|line| line.trim().strip_prefix("search"));
     search_lines.flat_map(str::split_whitespace).find_map(|name| name.strip_prefix("svc."))
 }
 

@@ -18,11 +18,11 @@ pub(crate) async fn load_desired_state(
     kube: &kube::Client,
     stores: &ObjectCaches,
     indexes: &ClusterIndexes,
-    followed: &LastValidSpec<'_>,
+    valid_spec: &LastValidSpec<'_>,
     setup: &CurrentMemberConfig,
     certificates: Option<&Certificates>,
 ) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
-    let cluster = &*followed.cluster;
+    let cluster = &*valid_spec.cluster;
     let identity = cluster_identity(cluster, &setup.domain)?;
     let objects = stores.indexed_cluster_objects(&indexes.claims, &identity, cluster);
     let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
@@ -35,5 +35,5 @@ pub(crate) async fn load_desired_state(
         users: users.as_deref(),
         certificates,
     };
-    Ok((desired_state(followed, &facts)?, objects))
+    Ok((desired_state(valid_spec, &facts)?, objects))
 }

@@ -149,7 +149,7 @@ async fn publish_event(
     type_: EventType,
     reason: &str,
     note: String,
-    secondary: Option<ObjectReference>,
+    related_object: Option<ObjectReference>,
 ) {
     let about: ObjectReference = cluster.object_ref(&());
     let event = Event {
@@ -157,7 +157,7 @@ async fn publish_event(
         reason: reason.to_owned(),
         note: Some(truncate_note(note)),
         action: "Reconcile".to_owned(),
-        secondary,
+        secondary: related_object,
     };
     // The recorder names an event after the current time, so two events within one clock tick collide.
     for _ in 0..MAX_PUBLISH_ATTEMPTS {

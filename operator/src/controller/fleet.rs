@@ -146,17 +146,17 @@ impl ReconcileRound<'_> {
         self.backup_start_time(time).duration_since(now).try_into().ok()
     }
 
-    /// Returns when the backup for the scheduled `time` starts. To spread the load, each cluster starts after its own
+    /// Returns when the backup for the `scheduled` time starts. To spread the load, each cluster starts after its own
     /// delay. The delays grow with the number of clusters, but end well before the next scheduled time.
-    fn backup_start_time(&self, time: Timestamp) -> Timestamp {
+    fn backup_start_time(&self, scheduled: Timestamp) -> Timestamp {
         let others = self.context.queue.cluster_count().saturating_sub(1);
         let spread = BACKUP_SPREAD_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_SPREAD);
-        let next = self.backup_schedule().and_then(|it| it.next_after(time));
-        let period = next.map_or(SignedDuration::MAX, |next| next.duration_since(time));
+        let next = self.backup_schedule().and_then(|it| it.next_after(scheduled));
+        let period = next.map_or(SignedDuration::MAX, |next| next.duration_since(scheduled));
         let hash =
             BuildHasherDefault::<DefaultHasher>::default().hash_one(self.desired.identity.key());
         let delay = spread.min(period.unsigned_abs() / 2).mul_f64(hash as f64 / u64::MAX as f64);
-        time.checked_add(delay).unwrap_or(time)
+        scheduled.checked_add(delay).unwrap_or(scheduled)
     }
 
     fn backup_schedule(&self) -> Option<Schedule> {

@@ -285,9 +285,9 @@ impl LeaderElector {
     async fn refresh_after_conflict(
         &self,
         held: &mut HeldLease,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<(), LeadershipLost> {
-        let found = self.run_request_with_timeout(within, self.api.get_opt(&self.config.name));
+        let found = self.run_request_with_timeout(time_limit, self.api.get_opt(&self.config.name));
         let Ok(Some(object)) = found.await else { return Ok(()) };
         let holder = object.spec.as_ref().and_then(|it| it.holder_identity.clone());
         if holder.as_ref() != Some(&self.config.identity) {
@@ -313,26 +313,26 @@ impl LeaderElector {
     async fn replace_lease(
         &self,
         object: &Object,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<Object, LeaseRequestError> {
         let params = PostParams::default();
         let request = self.api.replace(&self.config.name, &params, object);
-        self.run_request_with_timeout(within, request).await
+        self.run_request_with_timeout(time_limit, request).await
     }
 
     /// Runs a request with a timeout, and records whether the API server is slow.
     async fn run_request_with_timeout<T>(
         &self,
-        within: Duration,
+        time_limit: Duration,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, LeaseRequestError> {
         let sent = Instant::now();
-        let answer = timeout(within, request).await;
+        let answer = timeout(time_limit, request).await;
         let took = sent.elapsed();
         if took >= SLOW_RESPONSE_THRESHOLD || took <= SLOW_RESPONSE_THRESHOLD / 4 {
             self.is_slow.store(took >= SLOW_RESPONSE_THRESHOLD, Ordering::Relaxed);
         }
-        Ok(answer.map_err(|_| LeaseRequestError::NoAnswer(within))??)
+        Ok(answer.map_err(|_| LeaseRequestError::NoAnswer(time_limit))??)
     }
 
     /// Writes this operator into `spec` as the holder. The timestamps are informational; no decision depends on them.
@@ -356,9 +356,9 @@ impl LeaderElector {
 
 /// Maps a conflict to `None`: another candidate acquired the Lease first.
 fn conflict_to_none(
-    taken: Result<Object, LeaseRequestError>,
+    result: Result<Object, LeaseRequestError>,
 ) -> Result<Option<Object>, LeaseRequestError> {
-    match taken {
+    match result {
         Ok(object) => Ok(Some(object)),
         Err(failed) if failed.is_conflict() => Ok(None),
         Err(failed) => Err(failed),

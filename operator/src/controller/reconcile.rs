@@ -55,14 +55,14 @@ pub(super) async fn reconcile_cluster(
 }
 
 async fn run_rounds(
-    followed: &LastValidSpec<'_>,
+    valid_spec: &LastValidSpec<'_>,
     context: &ReconcileContext,
 ) -> Result<Requeue, ReconcileFailed> {
-    let cluster = &*followed.cluster;
-    let (latest, mut progress) = (OnceCell::new(), ReconcileState::new(cluster, context));
+    let cluster = &*valid_spec.cluster;
+    let (spec_is_current, mut progress) = (OnceCell::new(), ReconcileState::new(cluster, context));
     let mut rounds = 0;
     while rounds < MAX_ROUNDS_PER_RECONCILE && is_spec_current(cluster, context) {
-        match prepare_and_run_round(followed, context, &latest, &mut progress).await? {
+        match prepare_and_run_round(valid_spec, context, &spec_is_current, &mut progress).await? {
             NextRoundTiming::Now => rounds += 1,
             NextRoundTiming::AfterElection => sleep(ELECTION_POLL_INTERVAL).await,
             NextRoundTiming::In(delay) => return Ok(Requeue::After(delay)),
@@ -74,18 +74,18 @@ async fn run_rounds(
 /// Recomputes the desired state and runs one observe-plan-execute round. If the certificates have not been reconciled
 /// yet, reconciles them instead of running the round, and asks to be called again immediately.
 async fn prepare_and_run_round(
-    followed: &LastValidSpec<'_>,
+    valid_spec: &LastValidSpec<'_>,
     context: &ReconcileContext,
-    latest: &OnceCell<bool>,
+    spec_is_current: &OnceCell<bool>,
     progress: &mut ReconcileState,
 ) -> Result<NextRoundTiming, ReconcileFailed> {
-    let (cluster, certificates) = (&*followed.cluster, progress.certificates.clone());
+    let (cluster, certificates) = (&*valid_spec.cluster, progress.certificates.clone());
     let (kube, stores) = (&context.backend.kube, &context.stores);
     let (desired, objects) = load_desired_state(
         kube,
         stores,
         &context.indexes,
-        followed,
+        valid_spec,
         &progress.setup,
         certificates.as_deref(),
     )
@@ -104,7 +104,7 @@ async fn prepare_and_run_round(
         desired: &desired,
         connections: &pool.with_search_domain(&identity.namespace, &identity.domain),
         certificates: &certificates,
-        latest,
+        latest: spec_is_current,
         progress,
     };
     reconcile.run_round(objects).await

@@ -72,8 +72,8 @@ pub struct BackupStep {
 }
 
 impl BackupStep {
-    fn status_only(status: EtcdBackupStatus, again: Option<SignedDuration>) -> Self {
-        Self { status, start: None, clean_up: false, pruned: Vec::new(), again }
+    fn status_only(status: EtcdBackupStatus, requeue_after: Option<SignedDuration>) -> Self {
+        Self { status, start: None, clean_up: false, pruned: Vec::new(), again: requeue_after }
     }
 
     /// Returns the final step of a backup: write `status`, delete the backup pod and do not requeue.

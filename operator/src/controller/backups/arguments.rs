@@ -18,12 +18,12 @@ use crate::{
 
 pub(super) fn optional_backup_args(
     backup: &EtcdBackup,
-    effective: &SpecForBackups<'_>,
+    effective_spec: &SpecForBackups<'_>,
     attempt: &BackupAttempt,
 ) -> Vec<String> {
-    let cluster = &*effective.cluster;
+    let cluster = &*effective_spec.cluster;
     [
-        retention_args(backup, effective),
+        retention_args(backup, effective_spec),
         cluster_creation_time_args(cluster),
         lookup_only_args(attempt),
         recovery_count_and_log_args(cluster),
@@ -33,9 +33,9 @@ pub(super) fn optional_backup_args(
 }
 
 /// Returns `--keep` with the retention policy if the backup is scheduled and pruning is allowed.
-fn retention_args(backup: &EtcdBackup, effective: &SpecForBackups<'_>) -> Vec<String> {
-    let options = effective.cluster.spec.backup.as_ref();
-    let prunes = effective.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
+    let options = effective_spec.cluster.spec.backup.as_ref();
+    let prunes = effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let rule = options.filter(|_| prunes).map(|it| &it.keep);
     let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
     rule.into_iter().flatten().collect()

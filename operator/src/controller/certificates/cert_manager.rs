@@ -69,8 +69,8 @@ pub(super) struct IssuanceResult {
 
 impl IssuanceResult {
     /// Builds the result for a certificate that the user supplied in a Secret. cert-manager is not involved.
-    pub(super) fn from_user_secret(own: Result<ExternalCertificate, String>) -> Self {
-        Self { own, is_awaited: false, problem: None }
+    pub(super) fn from_user_secret(certificate: Result<ExternalCertificate, String>) -> Self {
+        Self { own: certificate, is_awaited: false, problem: None }
     }
 
     fn from_error(why: String) -> Self {

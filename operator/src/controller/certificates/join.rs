@@ -154,28 +154,28 @@ impl CertificateReconciler<'_> {
     /// Returns the updated copy of the join Secret's credentials, and any problem that keeps the join from starting.
     pub(super) async fn next_join_credentials(
         &self,
-        copy: &JoinCredentials,
-        before: Option<&ActiveCertificates>,
+        stored: &JoinCredentials,
+        active: Option<&ActiveCertificates>,
     ) -> Result<(JoinCredentials, Option<String>), CertificateError> {
         let join = self.join;
-        let provided = match join.secret.filter(|_| join.has_external_members || before.is_none()) {
+        let provided = match join.secret.filter(|_| join.has_external_members || active.is_none()) {
             Some(name) => Some(self.read_provided_credentials(name).await?),
             None => None,
         };
         let (next, problem) = match provided {
             Some(Ok(provided)) if !join.is_bootstrapped => (provided, None),
             // The TLS Secret was deleted, and the copy with it.
-            Some(Ok(provided)) if before.is_none() => match join.is_guest {
+            Some(Ok(provided)) if active.is_none() => match join.is_guest {
                 true => (provided, None),
                 false => (provided.without_secrets(&[]).updated_from(provided), None),
             },
-            Some(Ok(provided)) => (copy.updated_from(provided), None),
-            Some(Err(why)) => (copy.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
+            Some(Ok(provided)) => (stored.updated_from(provided), None),
+            Some(Err(why)) => (stored.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
             // The user has withdrawn the Secret before any member used it.
             None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
-            None => (copy.clone(), None),
+            None => (stored.clone(), None),
         };
-        if before.is_none() && join.lacks_peer_cas(&next) {
+        if active.is_none() && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
                  peer certificates would not work with the external members. Restore the Secret. \
@@ -185,7 +185,7 @@ impl CertificateReconciler<'_> {
             )));
         }
         if join.is_bootstrapped && !join.has_external_members {
-            let trusted = before.map(|it| it.peers_accepted.as_slice()).unwrap_or_default();
+            let trusted = active.map(|it| it.peers_accepted.as_slice()).unwrap_or_default();
             return Ok((next.without_secrets(trusted), None));
         }
         Ok((next, problem))

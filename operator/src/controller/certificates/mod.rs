@@ -168,11 +168,11 @@ fn hash_certificate_inputs(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
     desired: &Desired,
-    (users, accepted, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
+    (users, ca_bundle_names, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
 ) -> u64 {
     let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
     let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
-    (DesiredStateVersion::from_cluster(cluster), &identity.domain, accepted, uids, secrets)
+    (DesiredStateVersion::from_cluster(cluster), &identity.domain, ca_bundle_names, uids, secrets)
         .hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
     let bundle = context.stores.template_ca_config_map_name(identity);
@@ -238,7 +238,7 @@ impl CertificateReconciler<'_> {
     async fn resolve_external_certificate(
         &self,
         tls: &DesiredTls,
-        before: Option<&ActiveCertificates>,
+        current: Option<&ActiveCertificates>,
         signers: &ClusterCas,
     ) -> Result<ExternalCertificateState, CertificateError> {
         let issued = match (&tls.secret, &tls.issuer) {
@@ -249,12 +249,12 @@ impl CertificateReconciler<'_> {
             (None, None) => return Ok(ExternalCertificateState::default()),
         };
         let is_awaited = issued.is_awaited;
-        let (own, problem) = match (issued.own, before) {
+        let (own, problem) = match (issued.own, current) {
             (Ok(own), _) => (Some(own), issued.problem),
             (Err(why), None) if is_awaited => return Err(CertificateError::Awaited(why)),
             (Err(why), None) => return Err(CertificateError::Refused(why)),
-            (Err(why), Some(before)) => {
-                (before.external_certificate(signers), (!is_awaited).then_some(why))
+            (Err(why), Some(current)) => {
+                (current.external_certificate(signers), (!is_awaited).then_some(why))
             }
         };
         Ok(ExternalCertificateState { own, problem, is_awaited })
@@ -350,38 +350,38 @@ impl CertificateReconciler<'_> {
 
     fn external_ca_policy(
         &self,
-        before: Option<&ActiveCertificates>,
-        joined: &JoinCredentials,
+        current: Option<&ActiveCertificates>,
+        join_credentials: &JoinCredentials,
         signers: &ClusterCas,
     ) -> ExternalCaPolicy {
-        match (self.trusts_issuer(), before) {
+        match (self.trusts_issuer(), current) {
             (Some(true), _) => ExternalCaPolicy::Accepted,
             // If the field is unset, keep accepting the clients that are already accepted. Trust in a joined cluster's
             // CA says nothing about the issuer.
-            (None, Some(before)) => {
-                let mut before = before.clone();
-                before.accepted.retain(|it| !joined.cas.clients.contains(it));
-                before.external_ca_policy(signers)
+            (None, Some(current)) => {
+                let mut current = current.clone();
+                current.accepted.retain(|it| !join_credentials.cas.clients.contains(it));
+                current.external_ca_policy(signers)
             }
             (Some(false), _) | (None, None) => ExternalCaPolicy::Refused,
         }
     }
 
-    /// Returns the certificates one rotation step after `before`, or issues the initial ones if `before` is `None`.
+    /// Returns the certificates one rotation step after `current`, or issues the initial ones if `current` is `None`.
     async fn next_certificates(
         &self,
-        before: Option<&ActiveCertificates>,
+        current: Option<&ActiveCertificates>,
         target: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<ActiveCertificates, CertificateError> {
-        let Some(before) = before else {
+        let Some(current) = current else {
             return Ok(ActiveCertificates::issue_initial_with_policy(target, policy)?);
         };
-        let next = self.next_rotation_certificates(before, target, policy).await?;
-        if *before != next && self.publish_certificates(before, target.signers).await?.has_changed {
+        let next = self.next_rotation_certificates(current, target, policy).await?;
+        if *current != next && self.publish_certificates(current, target.signers).await?.has_changed {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
             let gateway = next.gateway;
-            return Ok(ActiveCertificates { changed: target.now, gateway, ..before.clone() });
+            return Ok(ActiveCertificates { changed: target.now, gateway, ..current.clone() });
         }
         Ok(next)
     }
@@ -405,9 +405,9 @@ impl CertificateReconciler<'_> {
     fn build_certificates(
         &self,
         in_use: &ActiveCertificates,
-        joined: &JoinCredentials,
+        join_credentials: &JoinCredentials,
         problem: Option<String>,
-        useless: BTreeSet<String>,
+        unusable_bundles: BTreeSet<String>,
     ) -> Result<Certificates, TlsError> {
         let names = self.client_facing_dns_names();
         let (cas, server) = (&in_use.authorities, &in_use.server.certificate);
@@ -420,12 +420,12 @@ impl CertificateReconciler<'_> {
                 not_after: Some(in_use.earliest_expiry(self.now())?),
                 trouble: problem,
                 note: None,
-                useless,
+                useless: unusable_bundles,
             }),
             users_without: BTreeMap::new(),
             is_awaited: false,
-            external: joined.access(in_use)?,
-            trusts_joined_peers: joined.are_peers_trusted_by(in_use),
+            external: join_credentials.access(in_use)?,
+            trusts_joined_peers: join_credentials.are_peers_trusted_by(in_use),
         })
     }
 

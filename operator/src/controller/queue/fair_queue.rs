@@ -180,11 +180,11 @@ impl FairQueue {
         Some(((namespace, name), ticket, priority))
     }
 
-    /// Ends a running reconcile. `next` says when, and with which priority, the following one is due.
+    /// Ends a running reconcile. `requeue` says when, and with which priority, the following one is due.
     pub(super) fn finish(
         &mut self,
         key: &ClusterKey,
-        next: Option<(Duration, Priority)>,
+        requeue: Option<(Duration, Priority)>,
         now: Instant,
     ) {
         let Some(QueueEntryState::Running { priority, again }) = self.clusters.remove(key) else {
@@ -192,7 +192,7 @@ impl FairQueue {
         };
         self.running.remove(priority);
         self.update_namespace(&key.0, |queue| queue.running.remove(priority));
-        if let Some((delay, priority)) = next {
+        if let Some((delay, priority)) = requeue {
             self.clusters
                 .insert(key.clone(), QueueEntryState::Scheduled { at: now + delay, priority });
             self.timers.insert((now + delay, key.clone()));
