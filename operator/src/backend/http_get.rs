@@ -24,9 +24,9 @@ pub enum HttpGetError {
     #[error("failed to GET {path}")]
     Http { path: String, source: hyper::Error },
     /// The response body was truncated, too large, or not UTF-8.
-    #[error("failed to read {0}")]
+    #[error("failed to read the HTTP response body of {0}")]
     Body(String),
-    #[error("no answer within {REQUEST_TIMEOUT:?}")]
+    #[error("the HTTP request got no answer within {REQUEST_TIMEOUT:?}")]
     Silent,
     #[error("failed to connect")]
     Connect(#[source] std::io::Error),

@@ -1,7 +1,9 @@
-//! Computes the status of continuous backup, and its effect on the `BackedUp` condition.
+//! Computes the status of continuous backup, and its effect on the `BackedUp` condition. In continuous backup, a log
+//! archiver pod copies every etcd write to the backup store.
 //!
-//! Invariants: a long stall of the pod that archives writes is reported as a problem, but a restart of that pod is not.
-//! If the archive has a gap, the reported range for point-in-time recovery starts at a full backup after the gap.
+//! Invariants:
+//! - A long stall of the archiver is reported as a problem. A mere restart is not.
+//! - The reported point-in-time recovery range never spans a gap in the archive. It starts at a later full backup.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

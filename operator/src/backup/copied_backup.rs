@@ -1,7 +1,8 @@
-//! Detects EtcdBackup objects that were copied by hand or by a namespace restore. Such a copy starts no backup.
+//! Detects EtcdBackup objects that are copies of older ones, made by hand or by a tool such as Velero. The operator
+//! takes no new snapshot for a copy.
 //!
-//! An object counts as a copy if its name, annotations or labels show that it was made for another cluster, or before
-//! the current cluster existed. This module does not check that the original backup is still in the store.
+//! An object is a copy if its metadata shows that it belongs to another cluster or predates the current one. This
+//! module does not check that the original backup is still in the store.
 
 use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt;
@@ -15,7 +16,8 @@ use crate::{
 /// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
-/// Margin added to a time parsed from a backup's name. That time may be local, and so up to 12 hours behind UTC.
+/// The furthest that any time zone is behind UTC. The time in a backup's name has no zone, so adding this offset gives
+/// the latest UTC time that the name can mean.
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` is a copy of an earlier cluster's EtcdBackup, as opposed to a request to back up `cluster`.

@@ -11,13 +11,14 @@ use crate::{
     observe::BackupsView,
 };
 
-/// Delay between the second missed backup in a row and `BackedUp` turning false. Applies only if `maxAge` is unset.
+/// How long `BackedUp` stays true after two scheduled backups in a row were missed. Ignored if `spec.backup.maxAge` is
+/// set.
 const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
 
 /// The status, reason and message of the `BackedUp` condition.
 type BackedUpCondition = (bool, &'static str, String);
 
-/// Returns the time at which the backup taken at `taken_at` gets so old that `BackedUp` turns false, or `None` if never.
+/// Returns when a backup taken at `taken_at` becomes too old for the `BackedUp` condition, or `None` if it never does.
 fn backup_stale_time(backups: &BackupsView, taken_at: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.

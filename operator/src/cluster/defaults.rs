@@ -15,8 +15,8 @@ pub enum EtcdOptionDefaults {
     Lasting,
     /// The same defaults as `Lasting`, plus a limit of 10,000 kept revisions if the compaction mode is `revision`.
     Bounded,
-    /// etcd's own defaults, for a cluster that joined an external etcd cluster. The operator does not raise the limit
-    /// on learners here, because members with different limits could disagree on the member list.
+    /// etcd's own defaults, for a cluster that joined an external etcd cluster. This includes etcd's limit of one
+    /// learner at a time: members with different limits could disagree on the member list.
     Joined,
 }
 
@@ -35,7 +35,7 @@ const MAX_DEFAULT_QUOTA: i128 = 8 << 30;
 const MIN_DEFAULT_QUOTA: i128 = 16 << 20;
 
 impl EtcdOptionDefaults {
-    /// Returns the name under which a cluster's objects record this set of defaults. [`Self::Etcd`] has no name.
+    /// Returns the annotation value that identifies this set of defaults, or `None` for [`Self::Etcd`].
     #[must_use]
     pub fn recorded_name(self) -> Option<&'static str> {
         match self {

@@ -23,11 +23,11 @@ pub struct Desired {
     pub size: u32,
     /// The etcd version that every member should run.
     pub version: EtcdVersion,
-    /// Why `spec.version` was rejected. If this is set, `version` is not the version that the spec requests.
+    /// Why the operator rejected `spec.version`, if it did. The `version` field above then differs from `spec.version`.
     pub version_refused: Option<VersionChangeError>,
-    /// A message that lists the rejected spec fields, other than the version, with the reason for each.
+    /// A message that says which spec fields the operator rejected, and why. For `spec.version`, see `version_refused`.
     pub refused: Option<String>,
-    /// The target of a downgrade to an earlier minor release. `None` until etcd has migrated the members' databases.
+    /// The earlier minor release to downgrade to. Set only once etcd has converted the members' databases for it.
     pub downgrade: Option<DowngradeTarget>,
     /// The etcd image, including its tag.
     pub image: String,
@@ -57,9 +57,11 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
-    /// Whether this cluster joined one with etcd authentication. The operator then always connects with its certificate.
+    /// Whether this cluster joined an existing etcd cluster that had authentication enabled. If so, the operator always
+    /// presents its client certificate.
     pub has_joined_authentication: bool,
-    /// Whether the user must restart the members with lost CAs, after making the external members trust the new CA.
+    /// Whether the operator leaves member restarts to the user, because the cluster's CAs were lost and recreated. The
+    /// user must first make the external members trust the new peer CA.
     pub withholds_lost_ca_restarts: bool,
     /// Whether members trust the peer CA of a cluster that they joined.
     pub trusts_joined_peers: bool,
@@ -87,7 +89,8 @@ impl Desired {
         self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
-    /// Whether the operator can log in to a restored database that has etcd authentication enabled.
+    /// Whether the operator could log in if a restored backup had etcd authentication enabled. That requires the
+    /// operator to connect with a client certificate.
     pub(crate) fn can_operator_log_in(&self) -> bool {
         self.requires_client_certificates() || self.has_joined_authentication
     }
@@ -119,7 +122,7 @@ pub struct RestoreSource {
     pub is_file: bool,
     /// Whether the source is a member's data directory, whose WAL is also replayed.
     pub is_data_dir: bool,
-    /// Whether `backup` is always taken as a backup's name, so that `latest` does not mean the newest backup.
+    /// If true, the value `latest` in `backup` means a backup that is named "latest", and not the newest backup.
     pub by_name: bool,
     /// The point-in-time recovery target, or `None` to restore the backup as it is.
     pub to: Option<RestoreTarget>,
@@ -131,16 +134,17 @@ pub struct RestoreSource {
     pub replaces: Option<String>,
     /// `true` if no backup holds the current data, which this restore is about to replace.
     pub unsaved: bool,
-    /// A directory on the first member's volume that still holds the data from before an earlier restore. This restore
-    /// may delete the directory, so the field is set only if that data has been backed up.
+    /// An old data directory that this restore may delete, because its data has been backed up. An earlier restore left
+    /// the directory on the first member's volume.
     pub backed_up: Option<String>,
-    /// Whether the restored cluster keeps the backup's revision numbers. A restore test needs this to compare hashes.
-    /// If false, the cluster jumps to a higher revision, so that clients that have seen revisions newer than the backup
-    /// notice the restore.
+    /// Whether the restored cluster keeps the backup's revision, which a restore test needs to compare hashes. If
+    /// false, the revision jumps ahead. Clients then notice the restore, even if they have seen later revisions than
+    /// the backup's.
     pub exact: bool,
-    /// If true, restores the backup that precedes `backup` and replays the archived writes, to test continuous backup.
+    /// Whether to test continuous backup. If true, the data of `backup` is rebuilt from the previous full backup plus
+    /// the writes archived since then.
     pub through_log: bool,
-    /// Whether the backup, or another file needed to reach the recovery target `to`, may be encrypted.
+    /// Whether any file that the restore reads may be encrypted. This includes archived writes that are replayed.
     pub is_encrypted: bool,
     /// The Secret with the decryption keys.
     pub keys: Option<SecretReference>,
@@ -158,7 +162,8 @@ pub struct DesiredTls {
     pub secret: Option<String>,
     /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
-    /// Why client certificates are still required (to protect EtcdUsers) even though the spec no longer requires them.
+    /// A warning for the user, set if the spec makes client certificates optional but the operator still requires them.
+    /// The operator holds that change back because it would lock out the EtcdUsers.
     pub kept: Option<String>,
 }
 

@@ -19,7 +19,7 @@ pub const CLIENT_PORT: u16 = 2379;
 pub const PEER_PORT: u16 = 2380;
 /// Port for peer traffic over TLS.
 pub const SECURE_PEER_PORT: u16 = 2382;
-/// Port for probes and metrics, never encrypted, never blocked by a stuck gRPC server.
+/// Plain HTTP port for probes and metrics. It responds even if etcd's gRPC server is stuck.
 pub const METRICS_PORT: u16 = 2381;
 
 pub const DEFAULT_DOMAIN: &str = "cluster.local";
@@ -110,9 +110,12 @@ impl ClusterIdentity {
         (ordinal.to_string() == digits).then_some(ordinal)
     }
 
-    /// Returns the name to show for a member that the operator does not manage: `name`, or else `id` in hexadecimal.
-    /// The ID is used if `name` is empty, looks like a managed member's name, or contains control or shell characters.
-    /// Such characters could inject a command.
+    /// Returns the display name of a member that the operator does not manage. This is normally `name`.
+    ///
+    /// Falls back to `id` in hexadecimal if `name`:
+    /// - is empty,
+    /// - looks like the name of a managed member, or
+    /// - contains control or shell characters, which would be unsafe to paste into a terminal.
     #[must_use]
     pub fn external_member_name(&self, id: u64, name: &str) -> String {
         let is_taken =
@@ -202,7 +205,8 @@ impl ClusterIdentity {
         [qualified, format!("{service}.{namespace}.svc"), format!("{service}.{namespace}"), service]
     }
 
-    /// Returns the host names for reaching a single member: wildcards below the peer Service, and loopback addresses.
+    /// Returns the names that a certificate must cover for connections to any single member. These are wildcards such
+    /// as `*.demo.default.svc`, plus `localhost` and the loopback addresses.
     #[must_use]
     pub fn member_dns_names(&self) -> [String; 5] {
         let members = format!("*.{}.{}.svc", self.peer_service_name(), self.namespace);
@@ -317,19 +321,20 @@ impl ClusterIdentity {
         compute_etcd_cluster_id((0..members).map(|o| self.bootstrap_member_id(o)).collect())
     }
 
-    /// Whether the member ID `member_id` and the cluster ID `cluster_id` show that member 0 bootstrapped a one-member
-    /// cluster. etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then,
-    /// so the IDs are computed for both forms of the URL.
+    /// Whether these are the IDs that etcd assigns when member 0 bootstraps a cluster on its own.
     #[must_use]
     pub fn is_single_member_bootstrap(&self, member_id: u64, cluster_id: u64) -> bool {
+        // etcd derives both IDs from the peer URL at bootstrap. TLS may have been switched on or off since then, so try
+        // both forms of the URL.
         let first = |secure_peers| Self { secure_peers, ..self.clone() }.bootstrap_member_id(0);
         cluster_id == compute_etcd_cluster_id(vec![member_id])
             && [false, true].map(first).contains(&member_id)
     }
 
-    /// Returns etcd's `initial-cluster-token` for a restore of `backup`. `replaced_cluster_id` is the old etcd cluster ID if the
-    /// restore overwrites a running cluster. The token then includes `replaced_cluster_id` and `backup`, so that each restore gets
-    /// new IDs and data directories.
+    /// Returns etcd's `initial-cluster-token` for a restore of `backup`.
+    ///
+    /// A restore into a new cluster uses the UID. An in-place restore appends `replaced_cluster_id` and `backup`, so
+    /// that each restore gets new etcd IDs and data directories.
     #[must_use]
     pub fn restore_cluster_token(&self, backup: &str, replaced_cluster_id: Option<&String>) -> String {
         match replaced_cluster_id {

@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use super::queue::{Priority, WorkQueue};
 use crate::cluster::identity::ClusterKey;
 
-/// How long a backup counts towards the limit. A pod that cannot be scheduled would otherwise keep its slot for hours.
+/// How long a backup counts towards the limit on concurrent scheduled backups. Without this timeout, an unschedulable
+/// backup pod would keep its slot for hours.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
 const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
@@ -29,7 +30,7 @@ pub(super) struct BackupSlots {
 #[derive(Default)]
 struct SlotsState {
     taken: BTreeMap<ClusterKey, Instant>,
-    /// The waiting clusters in order, each with the queue that reconciles it.
+    /// The clusters that wait for a backup slot, oldest first. Each has the work queue to notify when it gets one.
     line: Vec<(ClusterKey, WorkQueue)>,
     in_line: BTreeSet<ClusterKey>,
 }
@@ -39,8 +40,10 @@ impl BackupSlots {
         Self { limit, state: Arc::default() }
     }
 
-    /// Requests a slot for the cluster's scheduled backup, and returns whether the cluster holds one. If not, the
-    /// cluster is added to `queue` once it gets a slot. One slot is enough, as a cluster's backups run one at a time.
+    /// Requests a slot for the cluster's scheduled backup, and returns whether the cluster now holds one.
+    ///
+    /// A cluster that has to wait is added to `queue` for a reconcile when its turn comes. A cluster needs only one
+    /// slot, because its backups run one at a time.
     pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
         let mut state = self.lock();
         state.taken.retain(|_, since| since.elapsed() < SLOT_TIMEOUT);

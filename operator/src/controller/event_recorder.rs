@@ -10,7 +10,8 @@ use kube::{
     runtime::events::{Recorder, Reporter},
 };
 
-/// After this many events the cache is dropped. An event that repeats afterwards starts a new series.
+/// The number of events after which the `Recorder` is replaced, to free its cache of recent events. A repeat of an
+/// earlier event then starts a new event series.
 const MAX_EVENTS_PER_RECORDER: usize = 1024;
 
 pub(super) struct BoundedRecorder {
@@ -26,7 +27,7 @@ impl BoundedRecorder {
         Self { client, reporter, current }
     }
 
-    /// Returns the recorder with which to publish one event.
+    /// Counts one event, and returns the `Recorder` to publish it with. Replaces a `Recorder` that reached its limit.
     pub(super) fn recorder_for_next_event(&self) -> Recorder {
         let (recorder, uses) = &mut *self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if *uses == MAX_EVENTS_PER_RECORDER {

@@ -108,7 +108,7 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "set it in spec.podTemplate.spec of the EtcdCluster. Not every field is allowed there"
+        "set it in spec.podTemplate.spec of the EtcdCluster, which accepts only some pod fields"
             .to_owned()
     };
     format!(
@@ -167,7 +167,7 @@ async fn publish_event(
             Err(error) => return debug!(%error, "failed to record an Event"),
         }
     }
-    debug!("failed to record an Event: every generated name was already in use");
+    debug!("failed to record an Event: each attempt collided with the name of an existing Event");
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
-//! Applies two operator-wide limits to one cluster's reconcile. Only a few clusters at a time (those that hold a
-//! rollout slot) restart members after an operator upgrade, and scheduled backups start at staggered times.
+//! Keeps the operator from restarting or backing up all of its clusters at once.
+//!
+//! - After an operator upgrade, a cluster must hold one of a few "rollout slots" to restart its members.
+//! - Scheduled backups start at staggered times.
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
@@ -20,11 +22,13 @@ use crate::{
     resources::stateful_set::RENDERING_VERSION,
 };
 
-/// Scheduled backups start at staggered times in a window of this length per cluster, up to `MAX_BACKUP_SPREAD`.
+/// How much each additional cluster widens the window over which scheduled backups are staggered. For example, the
+/// backups of 61 clusters start within 60 s. `MAX_BACKUP_SPREAD` caps the window.
 const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
 
-/// A member's outage is blamed on a restart if the member last responded within this time of its new pod's creation.
+/// The longest gap between a member's last response and the creation of its new pod that still suggests a restart. With
+/// a longer gap, the operator assumes that the member is down for another reason.
 const RESTART_ATTRIBUTION_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
@@ -38,8 +42,10 @@ pub(super) struct PlannedRestart {
 }
 
 impl ReconcileRound<'_> {
-    /// Whether the cluster's pods are outdated only because the operator was upgraded, so that restarting them needs a
-    /// rollout slot. Also frees the slot if the cluster no longer needs it.
+    /// Whether the cluster must hold a rollout slot to restart its members. These slots limit how many clusters restart
+    /// at once after an operator upgrade. Restarts for a user's edit need no slot.
+    ///
+    /// Also frees the cluster's slot if it is no longer needed.
     pub(super) fn needs_rollout_slot(&self, observed: &Observed) -> bool {
         let (desired, memory) = (self.desired, &self.context.memory);
         let template = Some(&desired.template_hash);
@@ -78,13 +84,13 @@ impl ReconcileRound<'_> {
             && !self.desired.fenced.contains(&self.desired.identity.member_name(ordinal))
     }
 
-    /// Returns a member that a previous operator process restarted and that is still down, with the restart time. Such
-    /// a member has the new pod template, and last responded just before its pod was created. A member that was already
-    /// broken would have stopped responding much earlier.
+    /// Finds a member that has been down since a previous operator process restarted it. Also returns the restart time.
     fn find_restart_by_previous_operator(
         &self,
         observed: &Observed,
     ) -> Option<(RestartedMember, Timestamp)> {
+        // A restarted member last responded just before its new pod was created. A member that was already broken would
+        // have stopped responding much earlier.
         let is_down_since_restart = |ordinal: u32, pod: &PodView| {
             let name = self.desired.identity.member_name(ordinal);
             let member = observed.status.members.iter().find(|it| it.name == name)?;
@@ -100,7 +106,8 @@ impl ReconcileRound<'_> {
         Some((RestartedMember { ordinal: *ordinal, old_pod_uid: String::new() }, pod.created?))
     }
 
-    /// Takes a rollout slot if `plan` restarts a healthy member. The caller must have just checked that a slot is free.
+    /// Takes a rollout slot if `plan` restarts a healthy member. These slots limit how many clusters restart at once
+    /// after an operator upgrade. The caller must have just checked that a slot is free.
     pub(super) fn reserve_rollout_slot(&self, plan: &Plan) -> Option<PlannedRestart> {
         let action = plan.action.as_ref().filter(|_| is_rolling_restart(plan))?;
         let Action::RestartPod { ordinal, uid, why: RestartReason::Outdated } = action else {
@@ -111,10 +118,11 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Records the restarted member. If the restart was blocked, as by a PDB or a webhook, frees the slot just taken.
-    /// The slot is kept while the member is leaving the client Service.
+    /// Records the outcome of a member restart that follows an operator upgrade. If the restart was blocked, for
+    /// example by a PDB or a webhook, frees the newly reserved rollout slot for another cluster.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
+        // The cluster keeps its slot while the member is leaving the client Service.
         let is_draining =
             matches!(outcome, ActionOutcome::NotNow { why: DeferReason::Draining { .. }, .. });
         if matches!(outcome, ActionOutcome::Done(_)) {
@@ -124,7 +132,8 @@ impl ReconcileRound<'_> {
         }
     }
 
-    /// Removes a scheduled backup from `plan` until its start time has come and a slot is free. The backup stays due.
+    /// Removes a scheduled backup from `plan` if its staggered start time has not come, or too many backups are
+    /// running. A later reconcile plans the backup again.
     pub(super) fn defer_scheduled_backup(&self, plan: &mut Plan, observed: &Observed) {
         let (context, key) = (self.context, self.desired.identity.key());
         // Without a healthy member, the backup only waits, and would keep a slot from clusters that can use it.

@@ -65,7 +65,8 @@ const SLOW_API_TIMINGS: LeaseTimings = LeaseTimings {
     request: Duration::from_secs(5),
 };
 
-/// [`SLOW_API_TIMINGS`] apply once a Lease request takes this long, until one takes less than a quarter as long.
+/// The Lease request latency at which the operator switches to [`SLOW_API_TIMINGS`]. It switches back once the latency
+/// drops to a quarter of this value.
 const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_millis(400);
 /// Interval between polls of a Lease held by another operator, and between retries after a failure.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -241,14 +242,14 @@ impl LeaderElector {
         conflict_to_none(self.replace_lease(&object, timings.request).await)
     }
 
-    /// Renews the Lease, retrying until the deadline `held.until`. If the renewal shortens the Lease's duration, this
-    /// operator moves its deadline earlier before it sends the request. It cannot wait for the response, because the
-    /// API server may apply the shorter duration even if the response is lost.
+    /// Renews the Lease, retrying until the deadline `held.until`.
     async fn renew(&self, held: &mut HeldLease) -> Result<(), LeadershipLost> {
         let mut why = "the operator process was suspended".to_owned();
         let within = held.timings.renew_within;
         while Instant::now() < *held.until.borrow() {
             let (sent, timings) = (Instant::now(), self.current_timings());
+            // This renewal may shorten the Lease's duration, and the API server may apply it even if the response is
+            // lost. So move the deadline earlier before sending the request.
             let shorter = sent + timings.renew_within;
             held.until.send_modify(|until| *until = shorter.min(*until));
             let until = *held.until.borrow();

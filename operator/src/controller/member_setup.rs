@@ -1,6 +1,7 @@
-//! Detects wrong assumptions about how the members are set up: their DNS domain, peer TLS and etcd release.
+//! Corrects the operator's record of the members' DNS domain, peer TLS mode and etcd release.
 //!
-//! These facts come from observing the members, not from the spec.
+//! The spec does not say what the members use right now. So a reconcile starts with assumed values, and this module
+//! checks them against the observed members.
 
 use jiff::Timestamp;
 

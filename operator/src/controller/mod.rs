@@ -80,7 +80,7 @@ pub struct Options {
     pub agent_variables: BTreeMap<String, String>,
     /// The namespace of the operator's pods. If it is `None`, NetworkPolicies admit operator pods from any namespace.
     pub operator_namespace: Option<String>,
-    /// What tenants may put into their specs.
+    /// Restrictions on what users may request in an EtcdCluster or EtcdBackup.
     pub policy: TenantPolicy,
     /// Makes this operator one of several shards. Each shard needs its own Lease name in `leadership`.
     pub shard: Option<ShardSelectors>,
@@ -155,7 +155,8 @@ pub async fn run(
     run_boxed(backend, options, Box::pin(shutdown)).await;
 }
 
-/// Erases the future's type, so that the controller is compiled here once, and not again in each calling crate.
+/// Runs the operator as a boxed future. Boxing hides the future's type, so the controller is compiled once in this
+/// crate, and not again in each calling crate.
 #[inline(never)]
 fn run_boxed(
     backend: Backend,

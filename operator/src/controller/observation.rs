@@ -41,8 +41,10 @@ pub(super) struct Observation {
 }
 
 impl ReconcileRound<'_> {
-    /// Observes the cluster's Kubernetes objects and then every member. Returns `Break` if the observation relied on
-    /// stale pods or on wrong assumptions about the members. The caller must then start the round again.
+    /// Observes the cluster's Kubernetes objects and then every member.
+    ///
+    /// Returns `Break` if the observation used outdated inputs, such as stale cached pods or the wrong DNS domain. The
+    /// caller must then start the round again.
     pub(super) async fn observe_cluster(
         &mut self,
         mut objects: ClusterObjects,
@@ -64,8 +66,10 @@ impl ReconcileRound<'_> {
         })
     }
 
-    /// Copies into `observed` the last written status, the certificates and the result of the corruption check. If the
-    /// previous round read the pods from the API server, also replaces the cached pods with those and returns `true`.
+    /// Copies what the operator already knows into `observed`: the status, certificates and corruption check result.
+    ///
+    /// Also copies the pods, if the previous round read them directly from the API server. Returns whether it copied
+    /// pods.
     fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
@@ -127,8 +131,10 @@ impl ReconcileRound<'_> {
         Some(observed)
     }
 
-    /// Updates the PVCs' owner references to match the retention policy. The user may set `Retain` and delete the
-    /// cluster right away. So this runs before any slow step, and applies `Retain` even while the cluster is paused.
+    /// Updates the PVCs' owner references to match the retention policy.
+    ///
+    /// A user may set `Retain` and delete the cluster right away. Kubernetes would then delete any PVC that the cluster
+    /// still owns. So this runs before any slow step, and applies `Retain` even while the cluster is paused.
     async fn apply_retention_policy(
         &self,
         objects: &mut ClusterObjects,

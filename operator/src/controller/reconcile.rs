@@ -71,8 +71,10 @@ async fn run_rounds(
     Ok(Requeue::After(Duration::ZERO))
 }
 
-/// Recomputes the desired state and runs one observe-plan-execute round. If the certificates have not been reconciled
-/// yet, reconciles them instead of running the round, and asks to be called again immediately.
+/// Recomputes the desired state and runs one observe-plan-execute round.
+///
+/// A round needs the certificates. If `progress` has none yet, this call only reconciles the certificates and returns
+/// `Now`, so that the next call runs the round.
 async fn prepare_and_run_round(
     valid_spec: &LastValidSpec<'_>,
     context: &ReconcileContext,

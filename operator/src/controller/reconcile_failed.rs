@@ -30,7 +30,7 @@ pub enum ReconcileFailed {
     /// Reading an uncached object from the API server failed.
     #[error("failed to read the cluster's objects")]
     Objects(#[source] kube::Error),
-    /// A backup request failed. No longer returned: the status now reports such failures.
+    /// A Kubernetes API request about the cluster's backups failed. No longer returned: the status reports such errors.
     #[error("failed to reconcile the cluster's backups")]
     Backup(#[source] kube::Error),
     #[error("failed to reconcile the cluster's certificates")]

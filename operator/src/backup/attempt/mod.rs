@@ -54,7 +54,8 @@ pub struct BackupAttempt {
     /// Name of the member to take the snapshot from.
     pub member: String,
     pub store: Store,
-    /// If true, the pod takes no snapshot and only looks for a stored backup. Set for an earlier cluster's EtcdBackup.
+    /// Whether the pod looks up an existing backup in the store instead of taking a snapshot. True if the EtcdBackup
+    /// object is a copy, for example one that Velero restored.
     pub only_found: bool,
 }
 
@@ -128,8 +129,8 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
 }
 
-/// Whether this EtcdBackup is a failed pre-upgrade backup of data that a restore has since replaced. The operator must
-/// delete such an object before it can take a new pre-upgrade backup of the restored data.
+/// Whether this EtcdBackup is a failed pre-upgrade backup, and the cluster has been restored since. The operator must
+/// delete such an EtcdBackup, because it blocks a new pre-upgrade backup.
 pub(crate) fn is_obsolete_upgrade_backup(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
     let ids = failed.and_then(|it| it.cluster_id.as_ref()).zip(seen.cluster_id);
@@ -144,7 +145,7 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
     }
 }
 
-/// Clears the status's reason and message if they say that the backup could not start, but not if an attempt failed.
+/// Removes a `NotStarted` or `NoHealthyMember` reason, and its message, from `status`. Keeps any other reason.
 fn clear_not_started_reason(status: EtcdBackupStatus) -> EtcdBackupStatus {
     match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
@@ -161,8 +162,10 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the next step for a backup whose pod cannot be created yet. The backup keeps waiting, except that it fails
-/// after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup or `is_pod_rejected` is true.
+/// Returns the next step for a backup whose pod cannot be created yet: wait or fail.
+///
+/// An on-demand backup that is only waiting for its turn never times out. A scheduled backup fails after
+/// `BACKUP_RETRY_TIMEOUT`, and so does any backup whose pod was rejected.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

@@ -37,9 +37,9 @@ fn resolve_cluster_and_store<'a>(
     let cluster = seen.cluster.ok_or_else(missing)?;
     if cluster.spec.encryption_unclear {
         return Err(format!(
-            "EtcdCluster {name} requests encryption, but has an invalid spec. The backup is on \
-             hold, because it might otherwise be stored unencrypted. Fix the errors listed in the \
-             EtcdCluster's Ready condition"
+            "EtcdCluster {name} requests encryption of backups, but has an invalid spec. The \
+             backup is on hold, because it might otherwise be stored unencrypted. Fix the errors \
+             listed in the EtcdCluster's Ready condition"
         ));
     }
     let store = resolve_store(seen.backup, cluster)?;

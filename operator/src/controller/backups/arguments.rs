@@ -32,7 +32,8 @@ pub(super) fn optional_backup_args(
     .concat()
 }
 
-/// Returns `--keep` with the retention policy if the backup is scheduled and pruning is allowed.
+/// Returns `--keep` with the retention policy, which makes the backup pod delete expired backups. Returns nothing for
+/// an on-demand backup, or if the cluster's backup settings are invalid.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes = effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
@@ -41,15 +42,17 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
     rule.into_iter().flatten().collect()
 }
 
-/// Returns the argument `--cluster-since` with the cluster's creation time. The backup pod uses this time to decide
-/// whether to reuse a stored backup that an earlier cluster with the same name left behind.
+/// Returns `--cluster-since` with the cluster's creation time.
+///
+/// The store may already hold a backup of the requested name, from another cluster with the same name. The backup pod
+/// may reuse that backup only if it was taken before this cluster was created.
 fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
     args.unwrap_or_default()
 }
 
-/// Returns `--only-found` if the pod should only look for an earlier cluster's stored backup, and not take a snapshot.
+/// Returns `--only-found` if the attempt must look up an existing backup in the store instead of taking a snapshot.
 fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()

@@ -78,8 +78,8 @@ pub(super) struct BackupContext {
     pub(super) priority: priority::WaitingOnDemandBackups,
 }
 
-/// For each cluster (namespace and name): which backup most recently got a pod, and when. This prevents a second backup
-/// from starting while the cache does not show that pod yet.
+/// The name and start time of each cluster's most recently started backup, keyed by `[namespace, cluster name]`. This
+/// keeps a second backup from starting before the first backup's pod appears in the cache.
 pub(super) type LastStartedBackups = Mutex<BTreeMap<[String; 2], (String, Instant)>>;
 
 const MAX_POD_CACHE_LAG: Duration = Duration::from_secs(10);
@@ -224,7 +224,8 @@ impl BackupContext {
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
 
-    /// Whether the API server confirms the cached spec. An outdated one may lack encryption, or retain fewer backups.
+    /// Whether the `cached` EtcdCluster has the same spec as the one on the API server. With an outdated spec, a backup
+    /// could be stored unencrypted, or could prune backups that the user wants to keep.
     async fn is_cluster_spec_current(&self, cached: &EtcdCluster) -> Result<bool, BackupError> {
         let live = self
             .read_live_cluster(&cached.namespace().unwrap_or_default(), &cached.name_any())
@@ -242,9 +243,8 @@ impl BackupContext {
         live.map_err(wrap_kube_error("read the EtcdCluster"))
     }
 
-    /// Whether `seen` is a failed pre-upgrade backup that is obsolete because the cluster has since been restored. A
-    /// restore changes the etcd cluster ID, so this compares the backup's ID with the current one. The backup is read
-    /// from the API server, because the cache omits the ID of finished backups.
+    /// Whether the EtcdBackup is a failed pre-upgrade backup of data that a restore has since replaced. A restore is
+    /// detected by a changed etcd cluster ID.
     async fn is_obsolete_after_restore(
         &self,
         seen: &ObservedBackup<'_>,
@@ -254,14 +254,14 @@ impl BackupContext {
         if !has_failed || !cached.annotations().contains_key(BEFORE_UPGRADE_ANNOTATION) {
             return Ok(false);
         }
+        // The cache omits the cluster ID of finished backups.
         let live = self.read_live_backup(cached).await?;
         Ok(live.is_some_and(|it| {
             backup::is_obsolete_upgrade_backup(&ObservedBackup { backup: &it, ..*seen })
         }))
     }
 
-    /// Returns the current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and records
-    /// another ID, reads the ID from the API server: a restore changes the ID, and the cache may not show that yet.
+    /// Returns the current etcd cluster ID. Uses the cached `cluster`, unless that may be outdated.
     async fn current_etcd_cluster_id(
         &self,
         backup: &EtcdBackup,
@@ -274,6 +274,7 @@ impl BackupContext {
             return Ok(cached);
         }
         let namespace = backup.namespace().unwrap_or_default();
+        // The unfinished backup and the cache disagree. A restore changes the ID, and the cache may not show that yet.
         let live = self.read_live_cluster(&namespace, &backup.spec.cluster_ref.name).await?;
         Ok(live.as_ref().and_then(id))
     }

@@ -9,8 +9,8 @@ use std::{
 
 use tokio::time::Instant;
 
-/// How long scheduled backups are held back after an on-demand backup tries to start. A waiting on-demand backup tries
-/// again every 2 s, so it keeps its priority until it starts.
+/// How long an on-demand backup blocks the cluster's scheduled backups after each try to start. A waiting backup tries
+/// every 2 s, so the block does not expire while it waits.
 const ON_DEMAND_PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
@@ -20,8 +20,10 @@ pub(in crate::controller) struct WaitingOnDemandBackups(
 );
 
 impl WaitingOnDemandBackups {
-    /// Checks whether the backup `name` may start. An on-demand backup always may, and is recorded as waiting. A
-    /// scheduled backup may not while an on-demand backup of the cluster is waiting. `Err` holds that backup's name.
+    /// Makes scheduled backups yield to a waiting on-demand backup of the same cluster.
+    ///
+    /// - For an on-demand backup, records that it wants to start, and returns `Ok`.
+    /// - For a scheduled backup, returns `Err` with the name of the waiting on-demand backup, if there is one.
     pub(super) fn check_backup_may_start(
         &self,
         cluster: &[String; 2],

@@ -1,8 +1,9 @@
 //! Marks a backup pod as failed if a quorum recovery happened while it was pending, so that the pod is replaced.
 //!
-//! Each backup records how many quorum recoveries the cluster has had. The pod gets this count as an argument, so a pod
-//! created before a recovery would store newer data under the old count. A recovery can lower the revision. A restore
-//! of the latest state could then wrongly choose an older backup that has the same count and a higher revision.
+//! A quorum recovery can lower etcd's revision, so revisions alone do not show which backup is the newest. Each backup
+//! therefore also records the number of recoveries so far. That number is fixed when the backup pod is created. A pod
+//! from before a recovery would record an outdated number, and a restore could then mistake an older backup for the
+//! newest.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;

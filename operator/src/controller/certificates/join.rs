@@ -1,7 +1,8 @@
-//! Decides which credentials and CAs of a joined cluster are in use.
+//! Manages the credentials and CAs with which this cluster joins an existing etcd cluster. The user provides them in
+//! the join Secret (`spec.bootstrap.join.secretRef`), and the operator keeps a copy.
 //!
-//! Invariants: once the join has begun, a missing or defective join Secret changes nothing. Keys and passwords are kept
-//! only while external members exist.
+//! Invariants: once the join has begun, deleting or damaging the join Secret has no effect. The copied keys and
+//! passwords are kept only while external members (those not run by this operator) exist.
 
 use k8s_openapi::api::core::v1::Secret;
 
@@ -50,7 +51,8 @@ impl<'a> JoinSettings<'a> {
         }
     }
 
-    /// Whether the operator must poll the join Secret, which it does not watch.
+    /// Whether the Secret in `spec.bootstrap.join.secretRef` is still in use. If so, the operator must poll that
+    /// Secret, because no watch covers it.
     pub(super) fn is_secret_in_use(&self) -> bool {
         self.secret.is_some() && self.has_external_members
     }
@@ -61,7 +63,8 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
-    /// Whether external members accept this cluster's members only because the user made them trust its peer CA.
+    /// Whether peer connections work only if the external members trust the peer CA that the operator created. The user
+    /// sets up that trust by hand.
     fn do_externals_need_own_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
@@ -79,7 +82,8 @@ impl<'a> JoinSettings<'a> {
             && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
     }
 
-    /// Returns `target` without the rotation steps that could disconnect external members, and so cost quorum.
+    /// Returns `target`, adjusted to postpone a switch to a CA that the external members may not trust. The switch
+    /// could disconnect those members, and the cluster could lose quorum.
     pub(super) fn limit_rotation<'t>(
         &self,
         active: &ActiveCertificates,
@@ -93,7 +97,9 @@ impl<'a> JoinSettings<'a> {
         DesiredCertificates { members_know: false, members_show, ..*target }
     }
 
-    /// Leaves it to the user to restart members with lost CAs, if the external members would reject them afterwards.
+    /// Blocks automatic member restarts after the cluster's CAs were lost and recreated, and tells the user what to do.
+    /// Applies only if external members rely on the old peer CA: they would reject a member that restarts with the new
+    /// one.
     pub(super) fn withhold_lost_ca_restarts(
         &self,
         certificates: &mut Certificates,
@@ -112,7 +118,8 @@ impl<'a> JoinSettings<'a> {
         }
     }
 
-    /// Returns the CAs in `credentials` that members should use.
+    /// Returns the external cluster's CAs from `credentials`. Omits the client CAs if
+    /// `spec.tls.trustJoinedCAForClients` is false.
     pub(super) fn cas_in_use(&self, credentials: &JoinCredentials) -> JoinedCas {
         let mut cas = credentials.cas.clone();
         if self.trusts_clients == Some(false) {
@@ -142,7 +149,7 @@ impl<'a> JoinSettings<'a> {
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
                 "any certificate signed by {names} is accepted as a client certificate. That CA \
-                 comes from the cluster that this cluster joined. Once clients have new \
+                 was inherited from the external cluster in the join. Once clients have new \
                  certificates, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
                  that CA, set the field to true"
             )
@@ -151,7 +158,8 @@ impl<'a> JoinSettings<'a> {
 }
 
 impl CertificateReconciler<'_> {
-    /// Returns the updated copy of the join Secret's credentials, and any problem that keeps the join from starting.
+    /// Refreshes the operator's `stored` credentials for the external cluster from `spec.bootstrap.join.secretRef`.
+    /// Returns the credentials to store next, and any problem that keeps the join from starting.
     pub(super) async fn next_join_credentials(
         &self,
         stored: &JoinCredentials,
@@ -179,8 +187,8 @@ impl CertificateReconciler<'_> {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
                  peer certificates would not work with the external members. Restore the Secret. \
-                 If you cannot, point spec.bootstrap.join.secretRef at a copy of the Secret used \
-                 for the join, including peer-ca.crt",
+                 If you cannot, point spec.bootstrap.join.secretRef at a Secret with the \
+                 original join credentials, including peer-ca.crt",
                 self.desired.identity.tls_secret_name()
             )));
         }
@@ -191,7 +199,7 @@ impl CertificateReconciler<'_> {
         Ok((next, problem))
     }
 
-    /// Reads and validates the join Secret. The inner error says why it is unusable.
+    /// Reads and validates the Secret in `spec.bootstrap.join.secretRef`. The inner error says why it is unusable.
     async fn read_provided_credentials(
         &self,
         name: &str,

@@ -1,8 +1,7 @@
 //! Reconciles the Secrets and ConfigMaps that hold a cluster's certificates. [`ActiveCertificates`] decides the order
 //! of rotation steps.
 //!
-//! Invariants: a user-provided certificate is validated before any member sees it, and the current one stays in use
-//! until then.
+//! Invariants: when the user provides a new certificate, members keep the old one until the new one passes validation.
 
 mod cert_manager;
 mod join;
@@ -44,7 +43,8 @@ const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
 const SECRETS_PER_CLUSTER: usize = 3;
 
-/// If a cluster has more TLS Secrets than this, retries wait one second per Secret, because each retry reads them all.
+/// The number of TLS Secrets above which a cluster's certificate reconcile is retried more slowly. Each retry reads
+/// every Secret, so the delay becomes one second per Secret.
 const MANY_SECRETS_THRESHOLD: usize = 10;
 
 /// How soon the certificates need another reconcile.
@@ -52,7 +52,8 @@ const MANY_SECRETS_THRESHOLD: usize = 10;
 enum CertStability {
     /// A rotation is in progress, or there is a problem.
     Unsettled,
-    /// Up to date, but polling is needed: a rotation step is due soon, or a certificate's Secret is not watched.
+    /// The certificates are up to date, but must be polled. Either a rotation step is due soon, or they depend on a
+    /// Secret that the operator does not watch.
     Settled,
     /// Up to date for at least [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of the operator's Secrets changes.
     Lasting,
@@ -64,8 +65,9 @@ impl CertStability {
     }
 }
 
-/// TLS settings to use after the user has removed TLS from the spec. Members need certificates until all of them have
-/// stopped using TLS. If their Secret is deleted before then, it is recreated with these settings.
+/// Fallback TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need
+/// certificates until the switch is complete. If the TLS Secret is deleted meanwhile, it is recreated with these
+/// settings.
 static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,
@@ -269,7 +271,7 @@ impl CertificateReconciler<'_> {
         let missing = || {
             format!(
                 "Secret {name} is missing or damaged, and the operator does not \
-             recreate it while the cluster is paused"
+             recreate it while the cluster is paused. Restore the Secret, or unpause the cluster"
             )
         };
         let in_use = in_use.ok_or_else(|| CertificateError::Refused(missing()))?;
@@ -280,7 +282,8 @@ impl CertificateReconciler<'_> {
         ))
     }
 
-    /// Advances the rotation by one step. Returns the certificates, and how soon they need another reconcile.
+    /// Issues the cluster's certificates, or takes the next step in rotating them, and writes them to their Secrets.
+    /// Returns the certificates, and how soon they need another reconcile.
     async fn advance_rotation(&self) -> Result<(Certificates, CertStability), CertificateError> {
         let identity = &self.desired.identity;
         let kept = self.get_object_owned_by_cluster::<Secret>(&identity.tls_secret_name()).await?;
@@ -367,7 +370,7 @@ impl CertificateReconciler<'_> {
         }
     }
 
-    /// Returns the certificates one rotation step after `current`, or issues the initial ones if `current` is `None`.
+    /// Applies one rotation step to `current` and returns the result. Issues new certificates if `current` is `None`.
     async fn next_certificates(
         &self,
         current: Option<&ActiveCertificates>,
@@ -386,8 +389,10 @@ impl CertificateReconciler<'_> {
         Ok(next)
     }
 
-    /// Keeps using the certificates `in_use` while TLS is being disabled. Returns `Unsettled` while a running member
-    /// does not trust these certificates, as happens if their Secret was recreated after the member started.
+    /// Keeps the certificates `in_use` unchanged while TLS is being disabled.
+    ///
+    /// Returns `Unsettled` if a running member does not trust them. That happens when the TLS Secret was recreated
+    /// after the member started.
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,
@@ -442,7 +447,7 @@ impl CertificateReconciler<'_> {
             return Some(format!(
                 "many Java clients do not support the key type of the cluster's CA. The CA will \
                  be replaced on {date}. To replace it now, delete Secret {secret}. After the \
-                 replacement, etcd rejects applications until they reload their client Secret"
+                 replacement, applications cannot connect until they reload their client Secret"
             ));
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
@@ -476,8 +481,8 @@ impl CertificateReconciler<'_> {
         self.accepted.iter().all(|name| *name == current)
     }
 
-    /// Returns the names of the unusable CA bundle ConfigMaps, among those that running members use. A ConfigMap is
-    /// unusable if it is missing, or if it lacks the CAs that are needed to verify the certificates `in_use`.
+    /// Checks the CA bundle ConfigMap of each running member, and returns the names of the unusable ones. A bundle is
+    /// unusable if it is missing or cannot verify the certificates `in_use`.
     async fn unusable_trust_bundles(
         &self,
         in_use: &ActiveCertificates,
@@ -549,7 +554,8 @@ impl CertificateReconciler<'_> {
     }
 }
 
-/// Whether hourly reconciles are enough: the operator issues every certificate itself, and no rotation is due sooner.
+/// Whether the next certificate reconcile can wait for [`WATCHED_CERTS_RECHECK_INTERVAL`]. True if the operator issues
+/// every certificate itself, and no rotation step is due within that interval.
 fn is_stable_without_polling(
     active: &ActiveCertificates,
     target: &DesiredCertificates<'_>,

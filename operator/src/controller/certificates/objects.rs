@@ -86,8 +86,8 @@ impl CertificateReconciler<'_> {
         Ok(())
     }
 
-    /// Whether the API server confirms the cached EtcdCluster. A stale cache may hide a pause, or still show trust in a CA
-    /// that the user has withdrawn.
+    /// Whether the cached EtcdCluster has the same spec as the one on the API server. With an outdated spec, the
+    /// operator could ignore a pause, or keep trusting a CA that the user no longer trusts.
     async fn is_spec_current(&self) -> kube::Result<bool> {
         let memory = &self.context.memory;
         if memory.is_cached_spec_current(self.cluster) {

@@ -52,7 +52,7 @@ impl CertificateReconciler<'_> {
                 }
                 // The conflict affects only this user.
                 Err(CertificateError::Changed(object)) => {
-                    let why = format!("{object} was modified concurrently");
+                    let why = format!("{object} was modified concurrently. The operator will retry");
                     published.without.insert(user.name_any(), why);
                 }
                 Err(other) => return Err(other),
@@ -86,8 +86,8 @@ impl CertificateReconciler<'_> {
         let has = kept.as_ref().and_then(render::read_user_certificate);
         let pair = in_use.user_certificate(&user.name_any(), has, signers, self.now())?;
         let pair = pair.ok_or_else(|| {
-            let why = "the operator will issue this user's certificate after it has replaced the \
-                 cluster's CA";
+            let why = "the cluster's CA is being replaced. The operator will issue this user's \
+                 certificate afterwards";
             CertificateError::Refused(why.to_owned())
         })?;
         let rendered = render::etcd_user_secret(self.desired, user, &pair, in_use);

@@ -1,9 +1,13 @@
 //! Decides which cluster is reconciled next.
 //!
-//! The namespace with the fewest running reconciles goes first. Among equals, and within a namespace, the order is
-//! first come, first served. No namespace can take all slots. Background work, which includes clusters that are down,
-//! can take only half of them, and an eighth is reserved for edits. So a change to a healthy cluster finds a free slot
-//! even while thousands of other clusters hang.
+//! The namespace with the fewest running reconciles goes first. Ties, and the clusters within a namespace, are served
+//! in order of arrival.
+//!
+//! Each running reconcile occupies one of a fixed number of slots. Three limits keep slots free for a healthy cluster,
+//! even while thousands of other clusters hang:
+//! - No namespace can take all slots.
+//! - Background work, which includes clusters that are down, can take only half of the slots.
+//! - An eighth of the slots is reserved for clusters whose EtcdCluster was edited.
 //!
 //! Invariants: a cluster is in the queue at most once, and is never reconciled twice at the same time. A request that
 //! arrives during a reconcile causes another one.
@@ -24,11 +28,12 @@ const MAX_RUNNING_PER_NAMESPACE: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::controller) enum Priority {
-    /// A periodic check, a retry after a long or slow wait, or the first reconcile after the operator starts.
+    /// The lowest priority. Used for periodic checks, and for a cluster's first reconcile after the operator starts.
+    /// Also used for a requeue that has a long delay or follows a slow reconcile.
     Background,
-    /// A reaction to a change, or the next step of work in progress.
+    /// The middle priority. Used when one of the cluster's objects changes, and for the next step of work in progress.
     Urgent,
-    /// A reaction to a change of the EtcdCluster itself.
+    /// The highest priority. Used when the EtcdCluster itself changes.
     Edit,
 }
 
@@ -47,7 +52,7 @@ enum QueueEntryState {
         ticket: Ticket,
         priority: Priority,
     },
-    /// `again` is set if another reconcile was requested after this one started.
+    /// The cluster is being reconciled. If another reconcile has been requested meanwhile, `again` holds its priority.
     Running {
         priority: Priority,
         again: Option<Priority>,
@@ -213,8 +218,10 @@ impl FairQueue {
         self.clusters.len()
     }
 
-    /// Returns the fleet size that sets how often idle clusters in `namespace` are checked: the total if all namespaces
-    /// were this size, capped at the real total. Large namespaces thus do not slow the checks of a small one.
+    /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed.
+    ///
+    /// More clusters mean a longer interval, but large namespaces should not slow the polling of a small one. So the
+    /// count is (clusters in `namespace`) * (number of namespaces), capped at the total number of clusters.
     pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())

@@ -1,7 +1,8 @@
 //! The work queue of the cluster controller: watches add clusters to it, and [`WorkQueue::run`] reconciles them.
 //!
-//! kube's `Controller` is not used for clusters. Once its slots are full it picks the next object from a hash set, so
-//! the same objects keep winning, and it polls every running reconcile whenever one of them wakes up.
+//! This queue replaces kube's `Controller`, which has two problems with many clusters:
+//! - At its concurrency limit, it picks the next object in hash order, so some objects can starve.
+//! - It polls every running reconcile whenever one of them wakes up.
 
 mod fair_queue;
 
@@ -28,8 +29,8 @@ pub(super) enum Requeue {
     OnChange,
 }
 
-/// A requeued cluster gets urgent priority if its last reconcile and its requeue delay were both shorter than this.
-/// Clusters that hang, or have been waiting for a while, get background priority.
+/// The duration that separates urgent requeues from background requeues. A requeue is urgent only if both its delay and
+/// the previous reconcile are shorter than this. Clusters that hang or only wait thus get background priority.
 const URGENT_REQUEUE_THRESHOLD: Duration = Duration::from_secs(1);
 
 impl Requeue {
@@ -53,18 +54,20 @@ impl WorkQueue {
         self.requested.notify_one();
     }
 
-    /// The number of clusters that are being reconciled regularly.
+    /// The number of clusters whose reconcile is running, waiting to start, or scheduled for later.
     pub(super) fn cluster_count(&self) -> usize {
         self.lock().cluster_count()
     }
 
-    /// Returns the cluster count that sets the idle interval in `namespace`. See [`FairQueue::effective_fleet_size`].
+    /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. See
+    /// [`FairQueue::effective_fleet_size`].
     pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
         self.lock().effective_fleet_size(namespace)
     }
 
-    /// Calls `reconcile` for each cluster that is due. After `shutdown`, only waits for the running calls. For
-    /// `is_down`, see [`FairQueue::start_next`].
+    /// Calls `reconcile` for each cluster that becomes due, until `shutdown` completes. Then waits for the running
+    /// reconciles to finish. `is_down` identifies the clusters that get a lower priority: see
+    /// [`FairQueue::start_next`].
     pub(super) async fn run<F: Future<Output = Requeue>>(
         &self,
         gauges: &QueueGauges,
