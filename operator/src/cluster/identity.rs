@@ -45,8 +45,8 @@ pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 /// EtcdCluster's UID.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
-/// EtcdCluster annotation that lets EtcdClusters of other namespaces join this cluster (`spec.bootstrap.join`). The value
-/// is a comma-separated list of `NAMESPACE/NAME`.
+/// EtcdCluster annotation that lets EtcdClusters of other namespaces join this cluster (`spec.bootstrap.join`). The
+/// value is a comma-separated list of `NAMESPACE/NAME`.
 pub const ALLOW_JOIN_ANNOTATION: &str = "etcd.etcd.io/allow-join";
 
 /// EtcdCluster annotation with a timestamp. For one day from that time, maintenance does not wait for a window.
