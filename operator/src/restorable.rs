@@ -12,7 +12,8 @@ pub(crate) struct DataCopyRevisions {
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
     pub(crate) missing_snapshots: Vec<i64>,
-    /// The first and last etcd revision in each continuous backup log file. An empty file has `last = first - 1`.
+    /// The `(first, last)` etcd revisions of each log file of the continuous backup. A file without writes has an empty
+    /// range, such as `(8, 7)`.
     pub(crate) log: Vec<(i64, i64)>,
     /// The revisions on the volumes of members that still have their data.
     pub(crate) volumes: Vec<i64>,
@@ -25,12 +26,12 @@ pub(crate) enum RecoverySource {
     Volume,
 }
 
-/// A range of revisions that the backup store has records of but cannot restore.
+/// The etcd revisions that were backed up but cannot be restored, because a snapshot or log file is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RevisionGap {
     /// The highest revision that the store can restore, or `None` if it has no snapshot.
     pub(crate) restorable: Option<i64>,
-    /// The highest revision in any manifest or log file.
+    /// The highest revision that any full backup or log file has reached, whether or not it can be restored.
     pub(crate) known: i64,
 }
 
@@ -78,7 +79,8 @@ impl RestorableRevisions {
         }
     }
 
-    /// Returns the newest revisions that the backup store has records of but cannot restore, if there are any.
+    /// Returns the gap between the newest restorable revision and the newest revision that was backed up. A missing
+    /// snapshot or log file causes such a gap. Returns `None` if there is no gap.
     pub(crate) fn unrestorable_tail(&self) -> Option<RevisionGap> {
         let restorable = self.highest_revision_in_store();
         let known = self.known.filter(|known| Some(*known) > restorable)?;

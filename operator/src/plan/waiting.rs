@@ -20,7 +20,8 @@ use crate::{
 
 /// The message for a restore that is proceeding normally. Any details follow in parentheses.
 const RESTORING_MESSAGE: &str = "the backup is being restored";
-/// The message for a restore that has a problem. `legacy_messages::reported_restore_failure` matches this text.
+/// The condition message for a restore that has a problem. Do not reword it:
+/// `legacy_messages::reported_restore_failure` looks for this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
 /// The reason why the planner cannot make progress right now.
@@ -42,7 +43,7 @@ pub enum Waiting {
     LearnerStarting { member: String, trouble: Option<String> },
     /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
-    /// The safety gate rejected a step because it would endanger quorum.
+    /// The next step is on hold, because it would endanger quorum.
     QuorumAtRisk { step: String, refusal: QuorumError },
     /// The pod or volume of a removed member must be deleted first.
     Leftovers { member: String, what: &'static str },
@@ -51,7 +52,8 @@ pub enum Waiting {
     VolumeGoing { member: String },
     /// A voter is unhealthy.
     VoterUnhealthy { member: String, why: String },
-    /// The user stopped `member` with the `fenced` annotation. A resize could delete its volume, so resizes wait.
+    /// The user stopped `member` with the `fenced` annotation. Scaling is on hold, because it could delete that
+    /// member's volume.
     Fenced { member: String, is_resized: bool },
     /// The user asked to fence (stop) a member, but it is kept running.
     NotFenced { member: String, why: String },
@@ -82,16 +84,16 @@ pub enum Waiting {
     VersionRefused(VersionChangeError),
     /// The spec is invalid for a reason that has no variant of its own.
     SpecRefused { why: String },
-    /// Members are being replaced to give them new volumes, and `left` members still have an old one.
+    /// Members are being replaced to give them new volumes. `left` counts the members that still have an old volume.
     VolumeReplacement { left: usize, why: String },
     /// The spec asks for smaller volumes, but the operator will not replace them.
     VolumeShrinkRefused {
         wanted: String,
         has: String,
-        /// The size of the database in bytes, if the reason is that it would not fit.
+        /// The database size in bytes. Set only if the database would not fit on the smaller volumes.
         database: Option<i64>,
     },
-    /// The spec names another StorageClass than the existing volumes have, but the operator will not replace them.
+    /// The operator refuses to migrate the volumes from their StorageClass (`has`) to the one in the spec (`wanted`).
     StorageClassRefused { wanted: String, has: String },
     /// A newer operator release rendered this cluster's pod template.
     NewerOperator,
@@ -107,7 +109,7 @@ pub enum Waiting {
     OthersStay {
         others: String,
         word: String,
-        /// Whether a managed member is a voter.
+        /// Whether at least one of this operator's members has been promoted to voter.
         votes: bool,
         /// Whether the external members would keep quorum without the managed ones.
         alone: bool,
@@ -116,7 +118,8 @@ pub enum Waiting {
     BackupBeforeRemoval { backup: Option<String>, trouble: Option<String>, command: String },
     /// The cluster has external members that were added outside the operator.
     OtherMembers { others: String, word: String },
-    /// `spec.size` is 0, but removing all managed members would leave too few external ones.
+    /// Scaling to 0 is on hold, because it would hand the cluster over to too few external voters. There must be at
+    /// least as many external voters (`others`) as managed voters (`ours`).
     OthersTooFew { others: usize, ours: usize },
     /// The pods belong to another etcd cluster than the one in the status.
     OtherCluster { expected: String, found: String },
@@ -186,8 +189,8 @@ impl Waiting {
         matches!(self.describe(|_| ()).1, WaitCategory::Start | WaitCategory::Unhealthy)
     }
 
-    /// Returns this wait's condition reason, category and message. The message is passed through `write`, so a caller
-    /// that does not need the text can skip formatting it.
+    /// Returns the condition reason, category and message that report this wait. The `render_message` callback receives
+    /// the unformatted message, so a caller that needs no text pays nothing for formatting.
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
     fn describe<T>(
         &self,
@@ -236,9 +239,9 @@ impl Waiting {
                 "Recovering",
                 Fault,
                 message!(
-                    "recovering lost quorum from {member}, as requested by the recover-quorum \
-                     annotation{}",
-                    parenthesized_suffix(trouble)
+                    "recovering lost quorum from the surviving member {member}, as requested by the \
+                     recover-quorum annotation{}",
+                    format_if_present(trouble, |trouble| format!(". Current problem: {trouble}"))
                 ),
             ),
             Self::LearnerStarting { member, trouble } => (
@@ -264,8 +267,9 @@ impl Waiting {
                 "VolumeClaimTerminating",
                 Fault,
                 message!(
-                    "the PVC of {member} was deleted, so do not delete the pod: the member's data would \
-                     be lost with it. The operator adds another member first, then replaces {member}"
+                    "the PVC of {member} was deleted and remains only while its pod exists. To keep the \
+                     data, do not delete the pod. The operator adds another member first, then \
+                     replaces {member}"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -285,7 +289,7 @@ impl Waiting {
                     "{what} is waiting for {}. To start now, run {word}{}",
                     match opens {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
-                        None => "your approval, since no maintenance window will open".to_owned(),
+                        None => "your approval, because there is no upcoming maintenance window".to_owned(),
                     },
                     format_if_present(unread, |word| format!(
                         ". That annotation's current value {word:?} is not a valid timestamp"
@@ -330,18 +334,18 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. Before the operator shrinks \
-                     volumes, the spec must match their current size. First set spec.storage.size to \
-                     {has}. If you want smaller volumes, wait until the cluster is Ready, then lower \
-                     the size again"
+                    "the spec asks for {wanted}, but the volumes have {has}. As a safeguard, the \
+                     operator shrinks only volumes that matched the spec before. First \
+                     set spec.storage.size to {has}. If you want smaller volumes, wait until the \
+                     cluster is Ready, then lower the size again"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the volumes have the StorageClass {has}, not {wanted}. Before the operator migrates \
-                     volumes, the spec must match their current class. First set \
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. As a safeguard, \
+                     the operator migrates only volumes that matched the spec before. First set \
                      spec.storage.storageClassName to {has}. To migrate, wait until the cluster is \
                      Ready, then change the field again"
                 ),
@@ -366,9 +370,9 @@ impl Waiting {
                 "ManagedByNewerOperator",
                 Step,
                 message!(
-                    "a newer operator release wrote the pod template. This older operator still manages \
-                     the members, but leaves the template unchanged. Stop the older operator. If you \
-                     are rolling back on purpose, keep the older operator running and remove the \
+                    "a newer operator release wrote the pod template. An older release is managing the \
+                     members and leaves the template unchanged. If you are upgrading, stop the older \
+                     operator. If you are rolling back on purpose, remove the \
                      annotation etcd.etcd.io/rendering from the StatefulSet"
                 ),
             ),
@@ -381,8 +385,9 @@ impl Waiting {
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a managed member has duplicate or unexpected peer URLs ({}). Remove the member with \
-                     `etcdctl member remove`. The operator then adds the member again",
+                    "a managed member has duplicate or unexpected peer URLs ({}). Find its ID with \
+                     `etcdctl member list`, and remove it with `etcdctl member remove`. The operator \
+                     then adds the member again",
                     peer_urls.join(", ")
                 ),
             ),
@@ -408,7 +413,7 @@ impl Waiting {
                      that the external members ({others}) will not be restarted, then remove them: \
                      {word}",
                     if *alone {
-                        ", whose external members still have quorum on their own"
+                        ", whose quorum does not depend on the new members yet"
                     } else {
                         ""
                     }
@@ -418,7 +423,7 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "the new member has all data, but serves requests only after you approve the \
+                    "the new member has all data, but stays a learner until you approve the \
                      removal of the external members ({others}). Make sure that those members \
                      will not be restarted. Then run {word} and immediately point clients at this \
                      cluster"
@@ -429,7 +434,7 @@ impl Waiting {
                 Step,
                 message!(
                     "the external members will be removed once a backup{} is complete{}. If the \
-                     backup store cannot be repaired, you can skip the backup: {}",
+                     backup keeps failing and you cannot fix the cause, you can skip the backup: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     parenthesized_suffix(trouble),
                     if trouble.is_some() {
@@ -452,11 +457,10 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "cannot scale to 0: only {others} external voters would replace the {ours} managed \
-                     members. To hand the cluster over, add external voters. If another EtcdCluster \
-                     runs the external voters, its status shows how to remove the managed members \
-                     instead. To stop the cluster, first set spec.size back to {ours} and remove the \
-                     external members"
+                    "cannot scale to 0: only {others} external voters would remain, and {ours} are needed. \
+                     To hand the cluster over, add external voters (or, if another EtcdCluster runs them, \
+                     follow the steps in its status). To stop the cluster instead, first \
+                     set spec.size back to {ours} and remove the external members"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -485,7 +489,7 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} has not adopted the volumes of the earlier cluster \
+                    "EtcdCluster {name} cannot reuse the volumes of the earlier cluster \
                      yet: {why}"
                 ),
             ),
@@ -542,8 +546,8 @@ fn earlier_volumes_message(
 ) -> String {
     let all = claims.len();
     let fewer = format!(
-        " Set spec.size to {all} first, because with size {size} the operator would delete the extra \
-         PVCs."
+        " Before reusing them, set spec.size to {all}: with size {size}, the operator would delete the \
+         extra PVCs."
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
@@ -553,9 +557,9 @@ fn earlier_volumes_message(
     });
     format!(
         "an earlier cluster named {name} left PVCs behind ({claims}). The operator neither \
-         creates nor restores the cluster until you decide whether to reuse these PVCs. To reuse \
+         creates nor restores the cluster until you decide whether to reuse these PVCs.{fewer} To reuse \
          their data: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {USE_VOLUMES_ANNOTATION}={uid}`.{fewer} To keep the PVCs but start without their data: \
+         {USE_VOLUMES_ANNOTATION}={uid}`. To keep the PVCs but start without their data: \
          `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
          {START_EMPTY_ANNOTATION}={uid}`{}",
         others.collect::<String>()

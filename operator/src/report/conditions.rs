@@ -150,8 +150,10 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
     }
 }
 
-/// Computes the `Ready` condition. It is derived from `phase`, so that the condition and the phase normally change in
-/// the same status write. If one member is briefly unavailable, `Degraded` turns true but `Ready` stays true.
+/// Computes the `Ready` condition. It is true if the cluster is `Running` and available, or if it is `Stopped`.
+///
+/// Deriving the condition from `phase` keeps the two consistent. For example, one briefly unavailable member changes
+/// neither of them, and sets only `Degraded`.
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
@@ -167,8 +169,8 @@ pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     new_condition(READY, holds, &format!("{phase:?}"), message)
 }
 
-/// Returns a more precise `Ready` message for a cluster that is paused or being restored. The phase alone would
-/// mislead: it is `Creating` during a restore, and can be `Scaling` while a paused cluster does nothing.
+/// Returns the `Ready` message for a cluster that is paused or being restored. The usual message describes only the
+/// phase, and would mislead. For example, it would say "the cluster is being created" during a restore.
 fn paused_or_restoring_message(
     desired: &Desired,
     observed: &Observed,
@@ -196,8 +198,10 @@ fn paused_or_restoring_message(
     })
 }
 
-/// Whether the cluster counts as stopped. Requires that `spec.size` is 0 and that no member still keeps its data on a
-/// deleted PVC. A cluster with external voters is stopped only once this operator's pods are gone too.
+/// Whether the status should report the cluster as scaled to 0.
+///
+/// `spec.size` must be 0. The cluster is not stopped yet while a member's data is on a terminating PVC. If there are
+/// external voters, this operator's pods must also be gone.
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
@@ -223,8 +227,8 @@ fn available_condition(
             let endpoints = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let endpoints = endpoints.collect::<Vec<_>>().join(", ");
             let message = format!(
-                "spec.size is 0, and this operator's members have left the cluster. External \
-                 members now serve it at {endpoints}"
+                "spec.size is 0, and this operator's members have left the cluster. Clients can \
+                 reach the remaining external members at {endpoints}"
             );
             return new_condition(AVAILABLE, false, REASON_MOVED_OUT, message);
         }
@@ -266,7 +270,8 @@ fn available_condition(
     new_condition(AVAILABLE, false, reason, message)
 }
 
-/// Whether the members are starting for the first time, with no sign that their data is lost.
+/// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members. That
+/// wait no longer counts once the plan reports permanent quorum loss or a quorum recovery.
 fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     let is_lost =
         matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));
@@ -297,16 +302,16 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest etcd patch release, so that the operator can defragment the \
-             members. In the current version, defragmentation may lose data"
+            "upgrade to the latest etcd patch release: freeing the space needs defragmentation, which \
+             the operator skips on the current version because it may lose data"
         }
         Defragmentation::Disabled => {
             "defragment each member, after which the operator disarms the alarm"
         }
     };
     Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. To make \
-         room, {advice}. Alternatively, delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
+        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. To allow \
+         more data, {advice}. To free space instead, delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
     ))
 }
 
@@ -455,7 +460,7 @@ const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data 
     yet which copy is correct, so do not delete any member. Once all members respond, the operator \
     replaces any member that differs from the majority. If no majority agrees, pick an earlier backup \
     from `kubectl get etcdbackups` and restore it with the annotation etcd.etcd.io/restore. \
-    Alternatively, save each member's data with `etcdctl snapshot save` and allow writes again with \
+    If you do not want to restore, save each member's data with `etcdctl snapshot save` and allow writes again with \
     `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is

@@ -1,7 +1,7 @@
-//! Status fields for clusters with external members, which this operator does not manage.
+//! Computes the status fields about external members: etcd members that this operator does not manage.
 //!
-//! Invariants: when this cluster joins an existing etcd cluster, one status write records both that cluster's ID and
-//! its members' endpoints. The operator has no other record of those endpoints.
+//! Invariant: when joining an existing etcd cluster, the operator saves the cluster ID and the external members'
+//! endpoints in the same status write. The status is its only record of those endpoints.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,7 +23,8 @@ pub(super) fn cluster_being_joined<'a>(
     observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
 }
 
-/// Computes `status.join`. `joined` is the target cluster, and is set only in the reconcile that starts the join.
+/// Computes `status.join`, which tracks the joining of an existing etcd cluster. `target` describes that cluster, and
+/// is `None` except in the reconcile that starts the join.
 pub(super) fn join_status(
     desired: &Desired,
     observed: &Observed,
@@ -66,8 +67,10 @@ fn is_operator_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`, which says that the etcd cluster belongs to its external members. True if external members
-/// exist, and either this operator's members joined them (`spec.bootstrap.join`) or none of its members is left.
+/// Whether the etcd cluster belongs to external members rather than to this operator (`status.guest`).
+///
+/// This becomes true when the operator joins an existing cluster, or when only external members remain. It stays true
+/// until the last external member is removed.
 pub(super) fn has_joined_external_cluster(
     desired: &Desired,
     observed: &Observed,

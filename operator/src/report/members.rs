@@ -108,15 +108,14 @@ fn member_status(
     }
 }
 
-/// Returns the PVC to record in the status as holding the member's data, or `None` to leave the status unchanged.
-///
-/// If the status already names a PVC (`is_recorded`), a PVC that is terminating or newer than the etcd container is
-/// ignored, because the member may not be running on it. The first PVC is recorded without that check, because a slow
-/// node clock can make the container seem older than its own PVC.
+/// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the member
+/// may not be running on the observed PVC. The status then keeps its previous value.
 fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));
+    // A member may not be running on a PVC that is newer than its container. But a slow node clock can make the
+    // member's own PVC seem newer, so the first PVC is recorded without the checks below.
     let is_newer = started.is_some_and(|started| claim.created > Some(started));
     // A stale cache may still show the deleted PVC of the previous member.
     (!(is_recorded && (is_newer || claim.terminating))).then_some(claim)

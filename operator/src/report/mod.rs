@@ -266,9 +266,10 @@ pub fn is_available(status: &EtcdClusterStatus) -> bool {
     status.conditions.iter().any(|it| it.type_ == AVAILABLE && it.status == "True")
 }
 
-/// Whether two statuses differ at most in the reason and message of the `Progressing` condition. The operator may skip
-/// writing such a change if it is about to take another step. It must write any other change, such as one to the member
-/// list, because later reconciles depend on it.
+/// Whether two statuses are equal, apart from the reason and message of the `Progressing` condition.
+///
+/// Those two fields are informational, so the operator may skip the status write if it is about to act again. Other
+/// changes, such as to the member list, must be written, because later reconciles read them.
 #[must_use]
 pub fn differ_only_in_progressing(one: &EtcdClusterStatus, other: &EtcdClusterStatus) -> bool {
     statuses_equal_ignoring(one, other, |status| {
@@ -321,17 +322,18 @@ pub fn invalid_spec_status(
     EtcdClusterStatus { conditions, ..previous.clone() }
 }
 
-/// Computes `status.recoveries`. During a quorum recovery, the surviving member's etcd name holds the new count.
+/// Returns how many quorum recoveries the cluster has had (`status.recoveries`). A recovery puts its sequence number
+/// into the surviving member's name, so a new recovery is detected from the names of `members`.
 fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
     let under_way =
         members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
 }
 
-/// Computes `status.lostAtIndex`: the highest commit index that any member has reported since quorum was lost.
+/// Returns the highest commit index that the members report while quorum is lost (`status.lostAtIndex`).
 ///
-/// The value is frozen once the status suggests a quorum recovery, and no sooner, because failing members may commit
-/// one more entry. It is unfrozen if the user's approval of that recovery expires.
+/// At first the value follows the members' reports, because failing members may still commit an entry. Once the status
+/// asks the user to approve a quorum recovery, the value stays fixed. If the approval expires, it is updated again.
 fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
@@ -344,15 +346,14 @@ fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -
     known.or_else(|| highest_commit_index(observed)).filter(|_| silent)
 }
 
-/// Returns whether deleting the cluster now would delete or retain its PVCs, according to their owner references.
-///
-/// Without PVCs, returns the policy in the status, or else the one in the spec. This case occurs while joining an
-/// existing etcd cluster: the status has a cluster ID before any PVC exists. Returning `None` then would be wrong,
-/// because the operator takes an ID without a policy as a sign that an outdated CRD has dropped fields.
+/// Returns the retention policy that is in effect: `Delete` if the EtcdCluster owns any of its PVCs, or else `Retain`.
+/// If there are no PVCs, falls back to the policy in the status, then to the one in the spec.
 fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<RetentionPolicy> {
     let claims = observed.claims.values();
     let owned: Vec<bool> = claims.filter(|it| !it.terminating).map(|it| it.owned).collect();
     match owned.as_slice() {
+        // While joining an existing cluster, the status has a cluster ID before any PVC exists. It needs a policy too:
+        // the operator takes an ID without a policy as a sign that an outdated CRD has dropped fields.
         [] => observed.status.retention_policy.or(Some(desired.retention)),
         owned if owned.contains(&true) => Some(RetentionPolicy::Delete),
         _ => Some(RetentionPolicy::Retain),

@@ -85,7 +85,7 @@ fn in_progress_status(
             message: (!reached.skipped.is_empty()).then(|| {
                 let names = reached.skipped.join(", ");
                 format!(
-                    "the backup store has no snapshot of {names}, so the restore used an older \
+                    "the store has no snapshot of backup {names}, so the restore used an older \
                      backup and replayed the later writes from the continuous backup"
                 )
             }),

@@ -73,8 +73,8 @@ pub fn quorum_lost_status(
     }
 }
 
-/// Returns the number of running voters and the number of all voters. A recreated pod may have a different volume,
-/// without the voter's data. So such a pod counts as running only after its member has answered requests.
+/// Returns `(running voters, all voters)`. A running pod counts only once its member has served requests, because a
+/// recreated pod may have started on a volume without the member's data.
 fn count_running_voters(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,

@@ -53,8 +53,8 @@ pub fn contains_fields(live: &Value, desired: &Value) -> bool {
     }
 }
 
-/// For each list field, the keys that identify an item (`x-kubernetes-list-map-keys`). Server-side apply merges these
-/// lists, keeping items added by others. `ports` covers both Services (`port`) and containers (`containerPort`).
+/// The lists that server-side apply merges item by item, each with the keys that identify an item
+/// (`x-kubernetes-list-map-keys`). Applying such a list keeps the items that other field managers added.
 const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("containers", &["name"]),
     ("env", &["name"]),
@@ -62,6 +62,7 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
     ("imagePullSecrets", &["name"]),
     ("initContainers", &["name"]),
     ("ownerReferences", &["uid"]),
+    // Services use `port`, and containers use `containerPort`.
     ("ports", &["port", "containerPort", "protocol"]),
     ("topologySpreadConstraints", &["topologyKey", "whenUnsatisfiable"]),
     ("volumeDevices", &["devicePath"]),

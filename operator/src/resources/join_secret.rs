@@ -1,5 +1,7 @@
-//! Keeps a copy of the join Secret in the cluster's own TLS Secret, so that the user may delete the original at any time.
-//! Member pods mount none of these keys.
+//! Reads and stores the credentials for joining an existing etcd cluster (`spec.bootstrap.join.secretRef`).
+//!
+//! The operator copies them into the cluster's own TLS Secret, so that the user may delete the original Secret at any
+//! time. Member pods do not mount the copied entries.
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde_json::{Value, json};
@@ -12,7 +14,8 @@ pub(crate) fn read_join_secret(secret: &Secret) -> Result<JoinCredentials, Inval
     JoinCredentials::parse(|key| secret_bytes(secret, key))
 }
 
-/// Reads the join credentials stored in the cluster's TLS Secret. They are empty if no join Secret was used.
+/// Reads the credentials for joining an existing etcd cluster from their copy in the cluster's TLS Secret. The result
+/// is empty if the user supplied none.
 pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
     let bundle = |key| split_pem_bundle(&secret_text(secret, key).unwrap_or_default());
     let login = secret_text(secret, "join-username").zip(secret_text(secret, "join-password"));
@@ -29,7 +32,8 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
     }
 }
 
-/// Adds the join credentials `copy` to the `rendered` TLS Secret. Sets obsolete keys of `live` to null to delete them.
+/// Writes `credentials` into `rendered`, the new manifest of the cluster's TLS Secret. A credential that only the
+/// `live` Secret still has is set to null, which deletes it.
 pub(crate) fn store_credentials(
     rendered: &mut Value,
     copy: &JoinCredentials,

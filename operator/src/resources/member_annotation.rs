@@ -15,7 +15,8 @@ pub struct MemberAnnotation {
     pub cluster: String,
     /// The member ID in hexadecimal, which is also the name of the data directory.
     pub member: String,
-    /// The UID of the PVC that was annotated. Another UID reveals a copy, which may hold data from a different time.
+    /// The UID of the PVC on which the operator wrote this annotation. If the annotation appears on a PVC with another
+    /// UID, that PVC is a copy, and may hold data from a different time.
     pub claim: String,
     /// The etcd version that the member ran.
     pub version: String,

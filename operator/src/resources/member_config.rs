@@ -25,10 +25,10 @@ use crate::{
 const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
 const STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
-/// A config line that keeps a member from starting ("fences" it). The setting expects a boolean, so every etcd release
-/// rejects this value and exits before touching its data. This works even if the user sets the same key too.
+/// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
+/// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
-/// The prefix of a YAML comment that records the UID of the member's previous pod.
+/// The prefix of the config file comment that records the UID of the member's pod from before a quorum recovery.
 const PREVIOUS_POD_UID_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
@@ -41,7 +41,8 @@ pub fn bootstrap_config_files(
     render_files(STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
 }
 
-/// Renders the files for the members of an existing cluster. `started` holds the ordinals that have started before.
+/// Renders the etcd config files for the members of an existing cluster, keyed by file name. `members` maps pod
+/// ordinals to member IDs. `started` holds the ordinals of the members that have run before.
 #[must_use]
 pub fn config_files(
     desired: &Desired,
@@ -112,9 +113,10 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Adds a comment to each config file with `pod`, the UID of the member's pod before a quorum recovery. While the pod
-/// still has that UID, the operator knows that the pod is older than the new file. The operator cannot learn this from
-/// etcd, because the member serves no requests.
+/// Records `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment in each config file.
+///
+/// The operator later compares this UID with the current pod's, to see whether the pod was recreated after the file was
+/// written. It cannot ask etcd, because the member serves no requests.
 #[must_use]
 pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,
@@ -132,13 +134,13 @@ pub fn with_fence(file: &str) -> String {
     format!("{}{FENCING_CONFIG_LINE}\n", without_fence(file))
 }
 
-/// Returns the file without the line that keeps its member from starting.
+/// Undoes [`with_fence`]: removes the invalid line from an etcd config `file`, so that the member can start again.
 #[must_use]
 pub fn without_fence(file: &str) -> String {
     file.replace(&format!("{FENCING_CONFIG_LINE}\n"), "")
 }
 
-/// Whether a file keeps its member from starting.
+/// Whether an etcd config `file` has the invalid line that [`with_fence`] adds to keep a member from starting.
 #[must_use]
 pub fn is_fenced(file: &str) -> bool {
     file.lines().any(|line| line == FENCING_CONFIG_LINE)
@@ -182,8 +184,8 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns the config `files`, but with the etcd settings of the existing files (`live`). Used while a rollout is
-/// postponed, because pods with the old template need settings that work with that template.
+/// Returns the newly rendered config `files`, with their etcd settings reverted to those in the deployed (`live`)
+/// files. Used while a rollout is postponed, because the new settings may not work with the old pod template.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,
@@ -229,7 +231,7 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
     identity.ordinal_of_name(name.strip_suffix(".yaml")?)
 }
 
-/// Whether a file has `initial-cluster-state: existing`.
+/// Whether an etcd config `file` has `initial-cluster-state: existing`.
 #[must_use]
 pub fn joins_existing_cluster(file: &str) -> bool {
     file.lines().any(|line| line == STATE_EXISTING_LINE)
@@ -272,12 +274,10 @@ pub(super) fn format_initial_cluster(
 }
 
 /// Renders the config lines that all members share. They take effect at a member's next start.
-///
-/// etcd 3.5 ignores `max-learners`, but the key is written anyway, so that all members have the same limit after an
-/// upgrade. The limits must match, because each member checks a new learner against its own limit. If one member
-/// rejected a learner that the others accept, they would disagree on the membership forever
-/// (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
 pub(super) fn shared_config_lines(desired: &Desired) -> String {
+    // etcd 3.5 ignores `max-learners`. It is written anyway, so that all members have the same limit after an upgrade.
+    // Each member checks a new learner against its own limit. If one rejected a learner that the others accept, they
+    // would disagree on the membership forever (`ValidateConfigurationChange` in etcd's `membership/cluster.go`).
     let learners = ("max-learners", desired.defaults.max_learners().to_string());
     let flags = render_flags(&desired.options.flags, desired.version.has_feature_gates());
     let gates = merge_feature_gates(compact_hash_check_setting(desired), flags.gates);

@@ -51,13 +51,15 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that names the set of default etcd settings that a cluster was created with, such as `bounded`. It is
-/// set on the StatefulSet, ConfigMap and PVCs. With etcd's built-in defaults, it is set only on the PVCs.
+/// The annotation that records which profile of default etcd settings (`EtcdOptionDefaults`) a cluster was created
+/// with. The PVCs have it for every profile. The StatefulSet and ConfigMap omit it if the cluster uses etcd's own
+/// defaults.
 pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// Returns the metadata for an object that members need in order to start. A label keeps it out of Velero backups.
+/// Returns [`owned_object_metadata`] plus the label that excludes the object from Velero backups. Used for objects that
+/// members need in order to start, so that a Velero restore cannot start duplicate members.
 pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");

@@ -32,7 +32,8 @@ pub const ETCD_CONTAINER: &str = "etcd";
 /// The pod annotation with the hash of the template and settings that the pod was created from.
 pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
-/// The pod annotation that the operator sets to make the kubelet sync the pod again.
+/// The annotation that the operator sets on a pod once its volume is bound. The update makes the kubelet retry starting
+/// the pod.
 pub(crate) const RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
 /// Returns the patch that sets [`RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
@@ -40,7 +41,8 @@ pub(crate) fn resync_patch(uid: &str, resource_version: &str) -> Value {
     annotation_patch(uid, resource_version, json!({RESYNC_ANNOTATION: "true"}))
 }
 
-/// A pod annotation that is set only because a pod update makes the kubelet refresh the pod's mounted config file.
+/// The pod annotation that the operator sets to make the kubelet refresh the mounted config file. Any update of a pod
+/// has that effect.
 pub(crate) const CONFIG_REFRESH_ANNOTATION: &str = "etcd.etcd.io/bootstrapped";
 
 /// Returns the patch that makes the kubelet refresh a pod's config file, by setting [`CONFIG_REFRESH_ANNOTATION`].
@@ -104,8 +106,8 @@ pub fn template_hash(desired: &Desired) -> String {
 }
 
 thread_local! {
-    /// A cache of recent pod template hashes, each with the desired state that it was computed from. Every reconcile
-    /// needs the hash. Without the cache, rendering pods for it would be an eighth of the operator's work.
+    /// Caches recent results of [`template_hash`] by desired state. Every reconcile needs the hash, and recomputing it
+    /// each time would be an eighth of the operator's work.
     static HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -139,7 +141,7 @@ fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
 }
 
 /// Adds `kubernetes.io/os: linux` to a node selector that has no OS label, because etcd images exist only for Linux.
-/// This restarts no member, because the added label is left out of the hash that identifies outdated pods.
+/// The label is not part of [`template_hash`], so adding it causes no rolling restart.
 pub(super) fn select_linux_nodes(selector: &mut Value) {
     if selector[OS_LABEL].is_null() {
         selector[OS_LABEL] = json!("linux");
@@ -353,8 +355,7 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
 /// Returns the liveness probe's `failureThreshold`. A member does not respond during defragmentation, so the threshold
-/// allows twice the time needed to defragment a full database. A cluster that uses etcd's built-in default settings
-/// instead of the operator's gets a fixed threshold.
+/// allows twice the time needed to defragment a full database. With [`EtcdOptionDefaults::Etcd`], it is a constant.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
@@ -366,8 +367,8 @@ fn liveness_failure_threshold(desired: &Desired) -> i64 {
     }
 }
 
-/// Returns the largest amount of live data, in bytes, that a member can safely defragment. A member does not respond
-/// while it defragments. This amount takes half of the time after which the liveness probe would restart the member.
+/// Returns how many bytes of live data a member can defragment without being restarted by its liveness probe. The probe
+/// fails during defragmentation. As a safety margin, only half of the time that the probe tolerates is used.
 pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
     liveness_failure_threshold(desired) * LIVENESS_PERIOD_SECONDS / 2 * DEFRAG_BYTES_PER_SECOND
 }

@@ -1,11 +1,13 @@
-//! The seed pod, which creates the data directory for a member of a new cluster before the StatefulSet exists.
+//! Renders seed pods. A seed pod creates the data directory for one member of a new cluster, before the StatefulSet
+//! exists.
 //!
 //! The seed pod runs etcd once with `initial-cluster-state: new`, cut off from clients and peers. The member itself
 //! always starts with `existing`. So a member that later loses its data cannot bootstrap a second cluster.
 //!
-//! The PVC is bound where the seed pod runs, so the pod uses the members' template and is scheduled like a member. It
-//! runs etcd rather than `etcdutl` for two reasons. Some etcd images lack `etcdutl`. And the pod must keep running,
-//! because the scheduler ignores finished pods when it applies anti-affinity.
+//! A seed pod is scheduled like a member, because the member's volume is provisioned where the seed pod runs.
+//!
+//! `etcdutl` cannot replace etcd here. Some images lack it. It also exits when done, and anti-affinity ignores finished
+//! pods, so the volumes could end up on one node.
 
 use serde_json::{Value, json};
 
@@ -21,8 +23,10 @@ use crate::cluster::{
 /// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
-/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`. Its value is
-/// `MEMBERS/HASH`. The annotation is ignored once a spec edit makes `HASH` differ from [`size_and_template_hash`].
+/// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`.
+///
+/// Its value is the member count, a slash, and the spec's [`size_and_template_hash`]. So the limit no longer applies
+/// once the user changes the size or the pod template.
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
 /// The annotation with the cluster ID and PVC UID that a seed pod was created for.
@@ -33,7 +37,8 @@ pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 /// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
 const UNREACHABLE_URL: &str = "http://127.0.0.1:0";
 
-/// Environment variables that name a proxy on a closed port, which keeps etcd from dialing its peers.
+/// Environment variables that keep etcd from reaching its peers. They route its outgoing connections through an HTTP
+/// proxy address on which nothing listens.
 pub(super) const UNREACHABLE_PROXY_ENV: [(&str, &str); 4] = [
     ("HTTP_PROXY", "http://127.0.0.1:1"),
     ("HTTPS_PROXY", "http://127.0.0.1:1"),
@@ -70,13 +75,10 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Computes the member count and cluster token for a bootstrap attempt. `limit` is the `seed-limit` annotation,
-    /// which lowers the member count. `annotations` holds each PVC's `first-seed` annotation, which identifies the spec
-    /// that the PVC was created for.
+    /// Computes the member count and cluster token for an attempt to bootstrap the cluster.
     ///
-    /// The token changes if the spec was edited or a limit applies. Member IDs and data directory names change with it.
-    /// So the directories of an earlier attempt are not reused. They may be incomplete, or have another member list or
-    /// etcd version.
+    /// `initial_specs` holds each PVC's [`INITIAL_SPEC_ANNOTATION`]. `limit` is the value of
+    /// [`INITIAL_SIZE_LIMIT_ANNOTATION`], if that is set.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut annotations: impl Iterator<Item = Option<&'a str>>,
@@ -87,6 +89,9 @@ impl InitialCluster {
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
         let is_first = members == desired.size && annotations.all(|it| it == Some(&spec));
+        // A spec edit or a limit changes the token, and with it the member IDs and data directory names. So the
+        // directories of an earlier attempt are not reused. They may be incomplete, or have another member list or etcd
+        // version.
         let token = if is_first { uid.clone() } else { format!("{uid}-{members}-{spec}") };
         Self { members, token }
     }

@@ -41,9 +41,9 @@ pub fn peer_service(desired: &Desired) -> Value {
     })
 }
 
-/// Returns the named Service ports from which Kubernetes creates SRV records for `etcdctl --discovery-srv`. For a
-/// headless Service, the records contain `targetPort`. So the `port` numbers are unused, and only have to be unique.
+/// Returns the named Service ports from which Kubernetes creates SRV records for `etcdctl --discovery-srv`.
 fn srv_discovery_ports(desired: &Desired) -> impl Iterator<Item = Value> {
+    // These port numbers only have to be unique, because the SRV records of a headless Service contain `targetPort`.
     let plain = desired.allows_plaintext().then_some(("etcd-client", 12379));
     let secure = desired.tls.as_ref().map(|_| ("etcd-client-ssl", 12380));
     let ports = plain.into_iter().chain(secure);

@@ -43,8 +43,8 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
     annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_ANNOTATION: time}))
 }
 
-/// The annotation that marks a PVC's data to be kept after its member is removed, for example by a quorum recovery. The
-/// value names the object that is kept: `volume` for the PersistentVolume, or `claim` for the PVC.
+/// The PVC annotation that preserves the data of a removed member, such as one that a quorum recovery dropped. The
+/// value is `volume` to keep the PersistentVolume, or `claim` to keep the PVC.
 pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
 pub(crate) const RETAINED_OBJECT_PV: &str = "volume";
 pub(crate) const RETAINED_OBJECT_PVC: &str = "claim";
@@ -55,14 +55,15 @@ pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
 /// The PVC annotation with the ID of the cluster that the restored data replaces.
 pub(crate) const REPLACES_CLUSTER_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
 
-/// The PVC annotation that names the data directory from before a restore. Set only if that old data was backed up.
+/// The PVC annotation that names an old data directory, left over from before a restore, which the next restore may
+/// delete. It is set only if that directory's data was backed up.
 pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
 pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
-/// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC's
-/// `uid` or resource `version` has changed. This keeps a restore that has just completed from being marked as running.
+/// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC
+/// has changed since it was observed. Otherwise a stale observation could mark a completed restore as running again.
 pub(crate) fn restore_started_patch(uid: &str, version: &str, backup: &str) -> Value {
     annotation_patch(uid, version, json!({RESTORING_ANNOTATION: backup}))
 }
@@ -79,10 +80,11 @@ pub(crate) fn restore_completed_patch(
     annotation_patch(uid, version, annotations)
 }
 
-/// A value for [`RESTORED_ANNOTATION`] that matches no backup, so that the data on the PVC is never reused.
+/// The value of [`RESTORED_ANNOTATION`] that marks the restored data as discarded. No backup has this name, so no later
+/// restore mistakes the data for its own.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
-/// Returns the patch that marks the restored data on a PVC as discarded, so that no restore reuses it.
+/// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
 pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
     annotation_patch(uid, version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
 }
@@ -90,8 +92,8 @@ pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
 pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 
-/// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `cluster_uid`. The patch fails
-/// unless the PVC still has the given `uid` and resource `version`.
+/// Returns the patch that labels a PVC as belonging to the EtcdCluster whose UID is `cluster_uid`. The patch fails if
+/// the PVC has changed since it was observed.
 pub(crate) fn adopt_claim_patch(
     uid: &str,
     version: &str,
@@ -110,13 +112,17 @@ pub(crate) fn adopt_claim_patch(
 /// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
-/// The PVC annotation that lets the operator replace the PVC if the spec's StorageClass or size changes later. Its
-/// value is the EtcdCluster's UID. It is first set when the PVCs match the spec, so an older mismatch replaces nothing.
-/// Such a mismatch comes from an edit that an earlier release rejected, or from adopting a deleted cluster's PVCs.
+/// The annotation that allows the operator to replace a PVC in order to change its StorageClass or size. Its value is
+/// the EtcdCluster's UID.
+///
+/// The operator sets it once the PVCs match the spec, so only later spec edits cause a replacement. This protects PVCs
+/// that were adopted from a deleted cluster, or that differ because an earlier release rejected a spec edit.
 pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
-/// The PVC annotation with the StorageClass and size that the operator requested. If an admission webhook changed those
-/// values, the operator keeps the PVC, because the webhook would change a replacement in the same way.
+/// The PVC annotation with the StorageClass and size that the operator requested when it created the PVC.
+///
+/// An admission webhook may change those values, so that the PVC differs from the spec. The annotation tells the
+/// operator not to replace such a PVC: the webhook would change the replacement too.
 pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
 /// Formats a requested StorageClass and size as the value of [`CREATED_FOR_ANNOTATION`].
@@ -175,7 +181,7 @@ pub fn claim_with_owner_reference(desired: &Desired, name: String, size: &Quanti
 pub(crate) const ARGOCD_NO_PRUNE_ANNOTATION: (&str, &str) =
     ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false");
 
-/// Whether a PVC has the Argo CD annotation and all of the user's labels and annotations.
+/// Whether a PVC has all `desired` labels and annotations, and also [`ARGOCD_NO_PRUNE_ANNOTATION`].
 pub(crate) fn has_desired_metadata(claim: &PersistentVolumeClaim, desired: &PodMetadata) -> bool {
     let (labels, annotations) = (claim.labels(), claim.annotations());
     annotations.contains_key(ARGOCD_NO_PRUNE_ANNOTATION.0)

@@ -222,8 +222,8 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
     Some((client.ok()?, active))
 }
 
-/// The file name, without `.crt` or `.key`, of the client certificate for password logins, which has no common name. It
-/// is called `json` because clients of etcd's JSON gateway can log in only with a password.
+/// The base name of the Secret keys `json.crt` and `json.key`. They hold a client certificate without a common name,
+/// for clients that log in with a password, as clients of etcd's JSON gateway must.
 const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
@@ -340,7 +340,8 @@ pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificate
     })
 }
 
-/// Whether a CA bundle ConfigMap admits the operator, and contains an active client CA and an active peer CA.
+/// Whether the CA `bundle` works with the `active` certificates. It must contain the CA of the operator's client
+/// certificate, at least one active client CA, and at least one active peer CA.
 pub(crate) fn contains_active_cas(bundle: &ConfigMap, active: &ActiveCertificates) -> bool {
     let has = |key: &str, cas: &[String]| {
         let text = bundle.data.as_ref().and_then(|data| data.get(key));

@@ -29,15 +29,15 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// The lifetime of a cluster's first CA: ten years. Later CAs get twenty.
 const INITIAL_CA_LIFETIME: SignedDuration = DAY.saturating_mul(3650);
 const NEXT_CA_LIFETIME: SignedDuration = DAY.saturating_mul(7300);
-/// A CA is replaced once it has less than this time left.
+/// How long before its expiry a CA is replaced.
 const CA_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(730);
 const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 /// How long before expiry a leaf certificate is renewed: a third of its lifetime, to give clients time to reload it.
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// How long the operator waits before it assumes that all clients trust a new CA. By then, every client certificate
-/// from before the new CA has expired. So even a client that loads its TLS files only at startup has had to restart.
+/// How long the operator waits before it assumes that all clients trust a new CA. The period is longer than a client
+/// certificate's lifetime. So every client has had to reload its TLS files, which include the new CA.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -111,7 +111,8 @@ impl RotatingCa {
         })
     }
 
-    /// Returns the rotated CAs if the current one expires soon, or if a legacy Ed25519 CA can be replaced.
+    /// Returns the CAs after a rotation, or `None` if none is due. A CA is replaced when it nears expiry, or earlier if
+    /// a previous operator release gave it an Ed25519 key.
     pub fn rotate_if_due(&self, cluster: &str, now: Timestamp) -> Result<Option<Self>, TlsError> {
         let lasts = |pair: &CertKeyPair| {
             let left = expiry_time(&pair.certificate)?.duration_since(now);
@@ -152,10 +153,11 @@ impl RotatingCa {
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
-    /// Whether the CA was rotated on schedule so recently that certificates from the previous CA may still be in use.
-    /// Returns `false` after a forced replacement, which is recognized by both CAs having been created at once.
+    /// Whether a regular CA rotation happened within the last [`TRUST_PROPAGATION_PERIOD`]. If so, certificates from
+    /// the previous CA may still be in use.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
         let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
+        // A forced replacement creates both CAs at the same time, and does not count as a rotation.
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)
     }
 

@@ -41,13 +41,13 @@ use crate::{
 pub const RESTORE_CONTAINER: &str = "restore";
 /// The name of the init container that copies an existing data directory.
 pub const COPY_CONTAINER: &str = "copy";
-/// The loopback port on which the restore pod's etcd sidecar serves an imported data directory.
+/// The loopback client port of the restore pod's etcd sidecar, which runs only when restoring from a data directory.
 const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
-/// The label that names the cluster from which a backup pod takes its backup. The usual `app.kubernetes.io/instance`
-/// label cannot serve this purpose: it is left off backup pods if the members' anti-affinity selects it.
+/// The label on a backup pod that names the EtcdCluster being backed up. It is needed because a backup pod may lack
+/// `app.kubernetes.io/instance`, to avoid matching the members' anti-affinity.
 pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
@@ -76,7 +76,7 @@ pub(crate) use super::agent_template::{is_mesh_label, without_default_requests};
 pub struct BackupPodInputs<'a> {
     /// The operator's image, which contains the backup agent.
     pub image: &'a str,
-    /// Environment variables besides the credentials.
+    /// Extra environment variables for the agent container, not including the backup store's credentials.
     pub variables: &'a BTreeMap<String, String>,
     pub cluster: &'a ClusterIdentity,
     /// The ordinal of the member to take the snapshot from.
@@ -230,7 +230,6 @@ fn data_dir_copy_container(image: &str, from: &RestoreSource, resources: Value) 
 const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 /// Renders an etcd sidecar that replays the WAL of a copied data directory, so that the backup agent can read the data.
-/// The original cluster may still be running. To keep the sidecar from reaching it, the HTTP proxy is a closed port.
 fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (ETCD_SIDECAR_PORT, ETCD_SIDECAR_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));
@@ -246,6 +245,7 @@ fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
         // Disable the quota, because a `NOSPACE` alarm would end up in the snapshot.
         "--quota-backend-bytes=-1".to_owned(),
     ];
+    // The cluster that the data came from may still be running, and the sidecar must not reach it.
     let proxies = crate::resources::seed_pod::UNREACHABLE_PROXY_ENV
         .map(|(name, value)| json!({"name": name, "value": value}));
     let mut resources = with_snapshot_storage(&desired.resources, size);

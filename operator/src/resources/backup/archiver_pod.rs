@@ -103,9 +103,11 @@ pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<V
     Some(pod)
 }
 
-/// Returns the labels for the log archiver pod, and removes the readiness gate from its `spec` if possible. The gate
-/// keeps the pod out of the members' Services, but triggers the `KubePodNotReady` alert. It is therefore kept only if
-/// such a Service might select the chosen labels.
+/// Returns the log archiver pod's labels. If no Service for the members can select them, also removes the readiness
+/// gate from `spec`.
+///
+/// The gate keeps the pod permanently unready, so that no Service sends clients to it. But an unready pod triggers the
+/// `KubePodNotReady` alert, so the gate is used only where needed.
 fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();

@@ -16,7 +16,8 @@ pub struct DesiredCertificates<'a> {
     pub signers: &'a ClusterCas,
     /// The user-supplied server certificate, if one is configured.
     pub own: Option<&'a ExternalCertificate>,
-    /// If this cluster joined an existing etcd cluster, the CAs of that cluster which members still need.
+    /// The CAs taken over from an existing etcd cluster that this cluster joined. Members trust them in addition to
+    /// `signers`.
     pub joined: Option<&'a JoinedCas>,
     /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],

@@ -23,9 +23,11 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate with which a member's gRPC gateway connects to that same member. It must have no common
-    /// name. Otherwise etcd would run a proxied request that lacks a forwarding header as the user with that name.
-    /// `None` if an earlier operator release issued the certificates.
+    /// The client certificate that etcd's built-in gRPC gateway uses to forward HTTP requests to its own member. `None`
+    /// if an earlier operator release issued the certificates.
+    ///
+    /// It must have no common name, because etcd treats that as a user name. A forwarded request without the gateway's
+    /// header would get that user's permissions.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -55,7 +57,7 @@ impl ActiveCertificates {
     }
 
     /// Returns the server certificate if an external CA signed it. Returns `None` if one of the cluster's own CAs
-    /// signed it. Such a certificate need not be preserved, because the operator can issue a new one.
+    /// signed it, in which case the operator can reissue it at any time.
     #[must_use]
     pub fn external_certificate(&self, signers: &ClusterCas) -> Option<ExternalCertificate> {
         let ours = signers.clients.signer_of(&self.server.certificate);

@@ -95,9 +95,8 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// Returns the earliest expiry time among the server certificate and any client or peer certificates that are due
-    /// for renewal. The latter are included because their renewal can be delayed: members may first have to restart to
-    /// trust a new CA.
+    /// Returns when the first certificate expires. The server certificate always counts. Client and peer certificates
+    /// count only once they are due for renewal, which can stall until the members restart to trust a new CA.
     pub(crate) fn earliest_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {

@@ -1,7 +1,6 @@
 //! Issues client certificates for individual etcd users.
 //!
-//! The cluster also has one client certificate that all clients can share. Members always trust the CA of that
-//! certificate, so the same CA signs the users' certificates.
+//! They are signed by the CA of the cluster's shared client certificate, because members always trust that CA.
 
 use jiff::Timestamp;
 
@@ -11,8 +10,8 @@ use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubjec
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
-    /// Signs with the same CA as the shared client certificate (`self.user`). If that CA is no longer in `signers`,
-    /// returns `existing` unchanged. That certificate still works, because members trust the old CA until the shared
+    /// The signer is the CA of the shared client certificate (`self.user`). If a rotation has removed that CA from
+    /// `signers`, nothing can be issued, so `existing` is returned. Members still accept `existing` until the shared
     /// certificate is reissued.
     pub fn user_certificate(
         &self,

@@ -1,7 +1,8 @@
 //! Derives the labels, annotations, affinity and resources of backup agent pods from the members' pod template.
 //!
-//! Invariant: an agent pod is never mistaken for a member. An admission policy or service mesh may require it to have
-//! some of the members' labels. If a Service could select the pod by those labels, the pod is kept unready.
+//! Invariant: an agent pod is never mistaken for a member. Agent pods inherit some member labels, because an admission
+//! policy or service mesh may require them. If a Service could select those labels, the agent pod is kept unready, so
+//! that it gets no client traffic.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ pub(in crate::resources) fn never_passing_readiness_gates() -> Value {
     json!([{"conditionType": NEVER_SET_READINESS_GATE}])
 }
 
-/// Returns all of the user's pod labels, overridden by `own`.
+/// Returns the user's labels from `template` plus `operator_labels`, which win if both have the same key.
 pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
     let mut labels = template.metadata.labels.clone();
     labels.extend(own);
@@ -68,8 +69,8 @@ pub(super) fn labels_distinct_from_members(
     beside
 }
 
-/// Returns a function that counts how many of the members' scheduling selectors match a given set of pod labels. These
-/// are the label selectors in the affinity and the topology spread constraints of `template`.
+/// Returns a function that takes a pod's labels and counts the selectors in `template` that match them. It checks the
+/// selectors of the affinity rules and of the topology spread constraints.
 fn selector_match_counter(
     template: &PodTemplate,
     member: &Labels,
@@ -80,9 +81,11 @@ fn selector_match_counter(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// Returns labels that let a backup agent pod become ready safely. They omit every label by which a user's Service
-/// might select members. Returns `None` if omitting those labels would make the members' anti-affinity match the pod,
-/// and so keep the pod off the members' nodes.
+/// Returns labels for a backup agent pod that no Service for the members would select. With these labels, the pod can
+/// be ready without receiving client traffic.
+///
+/// Returns `None` if these labels would match more of the members' scheduling selectors, which can test for a missing
+/// label. Anti-affinity could then keep the pod off the members' nodes.
 pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
     own: Labels,
@@ -99,15 +102,15 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
-/// Whether a tool such as a service mesh is likely to read this label. That is assumed if the key has a domain prefix.
-/// The exceptions are `app.kubernetes.io` and `helm.sh`, because those labels are commonly used in selectors.
+/// Whether a label key looks like it configures a tool, such as `sidecar.istio.io/inject`. Any domain prefix counts,
+/// except `app.kubernetes.io` and `helm.sh`, whose labels are commonly used to select pods.
 fn has_tool_domain_prefix(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }
 
-/// Adds to `found` every label selector in `part`, a fragment of a pod spec. Each key in `matchLabelKeys` or
-/// `mismatchLabelKeys` becomes part of the selector, with the value that the key has in the `member` labels.
+/// Recursively collects the label selectors in `spec_fragment` into `found`. Expands `matchLabelKeys` and
+/// `mismatchLabelKeys` as Kubernetes would for a pod that has `member_labels`.
 fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
     let selector = part.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
@@ -197,7 +200,7 @@ pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
 }
 
 /// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
-/// Returns `None` if the members' resources (`members`) specify both CPU and memory, because no default was used then.
+/// Returns `None` if there is nothing to remove, because both requests came from `member_resources`.
 pub(crate) fn without_default_requests(
     pod: &Value,
     members: &ResourceRequirements,
