@@ -194,11 +194,11 @@ impl Waiting {
     #[expect(clippy::too_many_lines, reason = "one arm for each reason")]
     fn describe<T>(
         &self,
-        write: impl FnOnce(fmt::Arguments<'_>) -> T,
+        render_message: impl FnOnce(fmt::Arguments<'_>) -> T,
     ) -> (&'static str, WaitCategory, T) {
         use WaitCategory::{Fault, Refused, Scheduled, Start, Step, Unhealthy};
         macro_rules! message {
-            ($($format:tt)*) => { write(format_args!($($format)*)) };
+            ($($format:tt)*) => { render_message(format_args!($($format)*)) };
         }
         let fault_if = |fault: &bool| if *fault { Fault } else { Step };
         match self {
@@ -528,8 +528,8 @@ fn format_if_present(text: &Option<String>, format: fn(&str) -> String) -> Strin
     text.as_deref().map_or_else(String::new, format)
 }
 
-pub(super) fn describe_rollout(change: Option<&(String, String)>) -> String {
-    let Some((from, to)) = change else { return "rolling out the changed spec".to_owned() };
+pub(super) fn describe_rollout(version_change: Option<&(String, String)>) -> String {
+    let Some((from, to)) = version_change else { return "rolling out the changed spec".to_owned() };
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
     let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);

@@ -471,19 +471,19 @@ fn is_in_startup_grace_period(observed: &Observed, now: Timestamp) -> bool {
         && created.all(|it| it.is_some_and(|it| now.duration_since(it) < MEMBER_START_TIMEOUT))
 }
 
-pub(super) fn condition_from_waiting(kind: &str, holds: bool, waiting: &Waiting) -> Condition {
-    new_condition(kind, holds, waiting.reason(), waiting.to_string())
+pub(super) fn condition_from_waiting(kind: &str, is_true: bool, waiting: &Waiting) -> Condition {
+    new_condition(kind, is_true, waiting.reason(), waiting.to_string())
 }
 
 pub(crate) fn new_condition(
     kind: &str,
-    holds: bool,
+    is_true: bool,
     reason: &str,
     message: impl Into<String>,
 ) -> Condition {
     Condition {
         type_: kind.to_owned(),
-        status: if holds { "True" } else { "False" }.to_owned(),
+        status: if is_true { "True" } else { "False" }.to_owned(),
         reason: reason.to_owned(),
         message: abbreviate(&message.into(), MAX_MESSAGE_CHARS),
         last_transition_time: Time(Timestamp::UNIX_EPOCH),

@@ -28,11 +28,11 @@ pub(super) fn cluster_being_joined<'a>(
 pub(super) fn join_status(
     desired: &Desired,
     observed: &Observed,
-    joined: Option<&JoinTargetCluster>,
+    target: Option<&JoinTargetCluster>,
     now: Timestamp,
 ) -> JoinStatus {
     let mut status = observed.status.join.clone();
-    if let Some(host) = joined {
+    if let Some(host) = target {
         status.authentication = host.authenticates;
         status.users.clone_from(&host.access.managed_users);
     }
@@ -44,7 +44,7 @@ pub(super) fn join_status(
 /// Returns initial statuses for the members of the cluster being joined, before the operator has observed them.
 pub(super) fn join_target_statuses(
     desired: &Desired,
-    host: &JoinTargetCluster,
+    target: &JoinTargetCluster,
 ) -> Vec<MemberStatus> {
     let status = |it: &Member| MemberStatus {
         name: desired.identity.external_member_name(it.id, &it.name),
@@ -54,12 +54,12 @@ pub(super) fn join_target_statuses(
         endpoints: it.client_urls.clone(),
         ..MemberStatus::default()
     };
-    host.members.iter().map(status).collect()
+    target.members.iter().map(status).collect()
 }
 
 /// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
-pub(super) fn join_target_version(host: &JoinTargetCluster) -> Option<String> {
-    let versions = host.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
+pub(super) fn join_target_version(target: &JoinTargetCluster) -> Option<String> {
+    let versions = target.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
     versions.flatten().max().map(|it| it.to_string())
 }
 

@@ -40,17 +40,17 @@ pub(super) fn compute_member_statuses(
     sorted.into_iter().map(status).collect()
 }
 
-/// Returns the statuses of a new cluster's initial members, before any has started. `volumes` holds the UIDs of their
+/// Returns the statuses of a new cluster's initial members, before any has started. `pvc_uids` holds the UIDs of their
 /// PVCs.
 pub(super) fn seeded_member_statuses(
     identity: &ClusterIdentity,
     cluster: &InitialCluster,
-    volumes: &BTreeMap<u32, String>,
+    pvc_uids: &BTreeMap<u32, String>,
 ) -> Vec<MemberStatus> {
     let member = |ordinal| MemberStatus {
         name: identity.member_name(ordinal),
         id: format!("{:x}", cluster.member_id(identity, ordinal)),
-        volume: volumes.get(&ordinal).cloned(),
+        volume: pvc_uids.get(&ordinal).cloned(),
         ..MemberStatus::default()
     };
     (0..cluster.members).map(member).collect()
@@ -110,7 +110,7 @@ fn member_status(
 
 /// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the member
 /// may not be running on the observed PVC. The status then keeps its previous value.
-fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option<&ClaimView> {
+fn pvc_to_record(observed: &Observed, ordinal: u32, has_recorded_pvc: bool) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));
@@ -118,13 +118,13 @@ fn pvc_to_record(observed: &Observed, ordinal: u32, is_recorded: bool) -> Option
     // member's own PVC seem newer, so the first PVC is recorded without the checks below.
     let is_newer = started.is_some_and(|started| claim.created > Some(started));
     // A stale cache may still show the deleted PVC of the previous member.
-    (!(is_recorded && (is_newer || claim.terminating))).then_some(claim)
+    (!(has_recorded_pvc && (is_newer || claim.terminating))).then_some(claim)
 }
 
 /// Returns the time at which the member stopped responding. It is `None` while the member responds, so a healthy
 /// cluster causes no status writes.
-fn last_seen(before: Option<&MemberStatus>, answers: bool, now: Timestamp) -> Option<Time> {
-    if answers {
+fn last_seen(before: Option<&MemberStatus>, is_responding: bool, now: Timestamp) -> Option<Time> {
+    if is_responding {
         return None;
     }
     // A member that has never responded has no `lastSeen`.

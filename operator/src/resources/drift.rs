@@ -71,14 +71,14 @@ const LIST_MERGE_KEYS: [(&str, &[&str]); 11] = [
 ];
 
 /// Pairs each element of `items` with the element of `candidates` that has the same merge key, such as a container's
-/// `name`. Skips elements without a partner. `list` is the name of the field that holds the arrays, and determines the
+/// `name`. Skips elements without a partner. `field_name` is the field that holds the arrays, and determines the
 /// merge key. Returns `None` if that field has no merge key.
 pub(crate) fn pair_by_merge_key<'a>(
-    list: &str,
+    field_name: &str,
     items: &'a Value,
     candidates: &'a Value,
 ) -> Option<Vec<(&'a Value, &'a Value)>> {
-    let (_, keys) = LIST_MERGE_KEYS.iter().find(|(name, _)| *name == list)?;
+    let (_, keys) = LIST_MERGE_KEYS.iter().find(|(name, _)| *name == field_name)?;
     let (items, candidates) = (items.as_array()?, candidates.as_array()?);
     let merge_key = |item: &Value| keys.iter().map(|key| item[key].to_string()).collect::<Vec<_>>();
     // Reversed, so that the first of several candidates with one key wins.

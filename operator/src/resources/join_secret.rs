@@ -36,22 +36,22 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
 /// `live` Secret still has is set to null, which deletes it.
 pub(crate) fn store_credentials(
     rendered: &mut Value,
-    copy: &JoinCredentials,
+    credentials: &JoinCredentials,
     live: Option<&Secret>,
 ) {
     let bundle = |all: &[String]| (!all.is_empty()).then(|| all.concat());
-    let (client, signer) = (copy.client.as_ref(), copy.cas.peer_signer.as_ref());
+    let (client, signer) = (credentials.client.as_ref(), credentials.cas.peer_signer.as_ref());
     let values = [
-        ("join-ca.crt", bundle(&copy.server_cas)),
+        ("join-ca.crt", bundle(&credentials.server_cas)),
         ("join-client.crt", client.map(|it| it.certificate.clone())),
         ("join-client.key", client.map(|it| it.key.clone())),
-        ("join-username", copy.login.as_ref().map(|it| it.username.clone())),
-        ("join-password", copy.login.as_ref().map(|it| it.password.clone())),
-        ("join-client-ca.crt", bundle(&copy.cas.clients)),
-        ("join-peer-ca.crt", bundle(&copy.cas.peers)),
+        ("join-username", credentials.login.as_ref().map(|it| it.username.clone())),
+        ("join-password", credentials.login.as_ref().map(|it| it.password.clone())),
+        ("join-client-ca.crt", bundle(&credentials.cas.clients)),
+        ("join-peer-ca.crt", bundle(&credentials.cas.peers)),
         ("join-signer.crt", signer.map(|it| it.certificate.clone())),
         ("join-signer.key", signer.map(|it| it.key.clone())),
-        ("join-former-peer-ca.crt", bundle(&copy.former_peer_cas)),
+        ("join-former-peer-ca.crt", bundle(&credentials.former_peer_cas)),
     ];
     for (key, value) in values {
         if value.is_some() || live.is_some_and(|it| secret_bytes(it, key).is_some()) {

@@ -66,7 +66,7 @@ pub fn files_with_external_members(
 }
 
 fn render_files(
-    state: &str,
+    cluster_state_line: &str,
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
@@ -83,7 +83,7 @@ fn render_files(
             files.render_for_started_member(*ordinal, *id)
         } else {
             let name = identity.member_name(*ordinal);
-            files.render(*ordinal, *id, &name, &all_peers, state)
+            files.render(*ordinal, *id, &name, &all_peers, cluster_state_line)
         };
         (file_name(identity, *ordinal), file)
     };
@@ -103,10 +103,10 @@ pub fn force_new_cluster_file(
     desired: &Desired,
     ordinal: u32,
     id: u64,
-    recovery: u32,
+    recovery_number: u32,
 ) -> BTreeMap<String, String> {
     let identity = &desired.identity;
-    let name = identity.recovery_member_name(ordinal, recovery);
+    let name = identity.recovery_member_name(ordinal, recovery_number);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
     let file =
         ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE);
@@ -120,10 +120,10 @@ pub fn force_new_cluster_file(
 #[must_use]
 pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,
-    pod: &str,
+    pod_uid: &str,
 ) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{PREVIOUS_POD_UID_PREFIX}: {pod}\n");
+        *file += &format!("{PREVIOUS_POD_UID_PREFIX}: {pod_uid}\n");
     }
     files
 }
@@ -202,19 +202,19 @@ pub fn with_live_settings(
     files.into_iter().map(as_before).collect()
 }
 
-fn merge_live_settings(desired_file: &str, name: &str, live: &str, source: &str) -> String {
+fn merge_live_settings(desired_file: &str, desired_file_name: &str, live_file: &str, live_file_name: &str) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, FENCING_CONFIG_LINE].contains(&line)
             || line.starts_with(PREVIOUS_POD_UID_PREFIX)
     };
-    let lines = live.lines().filter(|line| !is_member_specific(line));
+    let lines = live_file.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {
         let key = line.split_once(": ").map(|(key, _)| key);
         let own = key.filter(|key| MEMBER_IDENTITY_KEYS.contains(key));
         match own.and_then(|key| Some((key, setting_value(desired_file, key)?))) {
             Some((key, value)) => format!("{key}: {value}\n"),
-            None => format!("{}\n", line.replace(&host(source), &host(name))),
+            None => format!("{}\n", line.replace(&host(live_file_name), &host(desired_file_name))),
         }
     });
     let own = desired_file.lines().filter(|line| is_member_specific(line));
@@ -303,13 +303,13 @@ fn compact_hash_check_setting(desired: &Desired) -> Option<(&'static str, String
 }
 
 fn merge_feature_gates(
-    check: Option<(&'static str, String)>,
+    hash_check_setting: Option<(&'static str, String)>,
     gates: Vec<String>,
 ) -> Option<(&'static str, String)> {
     if gates.is_empty() {
-        return check;
+        return hash_check_setting;
     }
-    let check = check.map(|(_, check)| check);
+    let check = hash_check_setting.map(|(_, check)| check);
     Some(("feature-gates", check.into_iter().chain(gates).collect::<Vec<_>>().join(",")))
 }
 
@@ -330,7 +330,7 @@ impl<'a> ConfigRenderer<'a> {
         self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
     }
 
-    fn render(&self, ordinal: u32, id: u64, name: &str, peers: &str, state: &str) -> String {
+    fn render(&self, ordinal: u32, id: u64, name: &str, peers: &str, cluster_state_line: &str) -> String {
         let Self { desired, settings } = self;
         let identity = &desired.identity;
         format!(
@@ -342,7 +342,7 @@ impl<'a> ConfigRenderer<'a> {
              advertise-client-urls: {client_url}\n\
              initial-advertise-peer-urls: {peer_url}\n\
              initial-cluster: {peers}\n\
-             {state}\n\
+             {cluster_state_line}\n\
              initial-cluster-token: {token}\n\
              {settings}",
             data_dir = data_dir(id),

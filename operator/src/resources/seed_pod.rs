@@ -59,11 +59,11 @@ pub(crate) fn size_and_template_hash(desired: &Desired) -> String {
 pub(crate) fn initial_size_limit_patch(
     desired: &Desired,
     uid: &str,
-    version: &str,
+    resource_version: &str,
     members: u32,
 ) -> Value {
     let limit = format!("{members}/{}", size_and_template_hash(desired));
-    annotation_patch(uid, version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
+    annotation_patch(uid, resource_version, json!({INITIAL_SIZE_LIMIT_ANNOTATION: limit}))
 }
 
 /// The initial membership of a new cluster, shared by all seed pods of one bootstrap attempt.
@@ -81,14 +81,14 @@ impl InitialCluster {
     /// [`INITIAL_SIZE_LIMIT_ANNOTATION`], if that is set.
     pub(crate) fn new<'a>(
         desired: &Desired,
-        mut annotations: impl Iterator<Item = Option<&'a str>>,
+        mut initial_specs: impl Iterator<Item = Option<&'a str>>,
         limit: Option<&str>,
     ) -> Self {
         let (uid, spec) = (&desired.identity.uid, size_and_template_hash(desired));
         let limit = limit.and_then(|it| it.split_once('/')).filter(|(_, of)| *of == spec);
         let limit = limit.and_then(|(members, _)| members.parse().ok());
         let members = limit.filter(|it| (1..desired.size).contains(it)).unwrap_or(desired.size);
-        let is_first = members == desired.size && annotations.all(|it| it == Some(&spec));
+        let is_first = members == desired.size && initial_specs.all(|it| it == Some(&spec));
         // A spec edit or a limit changes the token, and with it the member IDs and data directory names. So the
         // directories of an earlier attempt are not reused. They may be incomplete, or have another member list or etcd
         // version.

@@ -64,20 +64,25 @@ pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
 /// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC
 /// has changed since it was observed. Otherwise a stale observation could mark a completed restore as running again.
-pub(crate) fn restore_started_patch(uid: &str, version: &str, backup: &str) -> Value {
-    annotation_patch(uid, version, json!({RESTORING_ANNOTATION: backup}))
+pub(crate) fn restore_started_patch(uid: &str, resource_version: &str, backup: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({RESTORING_ANNOTATION: backup}))
 }
 
 /// Returns the patch that marks a restore as complete, if the PVC is unchanged since it was observed.
 pub(crate) fn restore_completed_patch(
     uid: &str,
-    version: &str,
+    resource_version: &str,
     backup: &str,
-    replaces: Option<&String>,
-    backed_up: Option<String>,
+    replaced_cluster_id: Option<&String>,
+    backed_up_dir: Option<String>,
 ) -> Value {
-    let annotations = json!({RESTORED_ANNOTATION: backup, REPLACES_CLUSTER_ANNOTATION: replaces, BACKED_UP_DIR_ANNOTATION: backed_up, RESTORING_ANNOTATION: null});
-    annotation_patch(uid, version, annotations)
+    let annotations = json!({
+        RESTORED_ANNOTATION: backup,
+        REPLACES_CLUSTER_ANNOTATION: replaced_cluster_id,
+        BACKED_UP_DIR_ANNOTATION: backed_up_dir,
+        RESTORING_ANNOTATION: null,
+    });
+    annotation_patch(uid, resource_version, annotations)
 }
 
 /// The value of [`RESTORED_ANNOTATION`] that marks the restored data as discarded. No backup has this name, so no later
@@ -85,8 +90,8 @@ pub(crate) fn restore_completed_patch(
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
-pub(crate) fn discard_restore_patch(uid: &str, version: &str) -> Value {
-    annotation_patch(uid, version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
+pub(crate) fn discard_restore_patch(uid: &str, resource_version: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
 }
 
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
@@ -96,13 +101,13 @@ pub(crate) const ADOPTED_AT_ANNOTATION: &str = "etcd.etcd.io/taken-over";
 /// the PVC has changed since it was observed.
 pub(crate) fn adopt_claim_patch(
     uid: &str,
-    version: &str,
+    resource_version: &str,
     cluster_uid: &str,
     now: Timestamp,
 ) -> Value {
     json!({"metadata": {
         "uid": uid,
-        "resourceVersion": version,
+        "resourceVersion": resource_version,
         "labels": {CLUSTER_UID_LABEL: cluster_uid},
         "annotations": {ADOPTED_AT_ANNOTATION: now.to_string()},
     }})
@@ -134,8 +139,8 @@ pub(crate) fn retain_reclaim_policy_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-pub(crate) fn mark_data_retained_patch(uid: &str, version: &str, retained_object: &str) -> Value {
-    annotation_patch(uid, version, json!({DATA_RETENTION_ANNOTATION: retained_object}))
+pub(crate) fn mark_data_retained_patch(uid: &str, resource_version: &str, retained_object: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({DATA_RETENTION_ANNOTATION: retained_object}))
 }
 
 /// Renders the StatefulSet of the etcd members. To update an existing StatefulSet, the caller must replace the rendered
@@ -246,9 +251,9 @@ fn claim_owner_references(desired: &Desired) -> Value {
 
 /// Returns the patch that resizes a PVC, if it is unchanged since it was observed.
 #[must_use]
-pub fn resize_claim_patch(uid: &str, version: &str, size: &Quantity) -> Value {
+pub fn resize_claim_patch(uid: &str, resource_version: &str, size: &Quantity) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": version, "annotations": {CREATED_FOR_ANNOTATION: null}},
+        "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {CREATED_FOR_ANNOTATION: null}},
         "spec": {"resources": {"requests": {"storage": size}}},
     })
 }

@@ -358,12 +358,12 @@ fn render_secret<const N: usize>(
     desired: &Desired,
     name: &str,
     pairs: &[(&str, &CertKeyPair)],
-    more: [(&str, String); N],
+    extra_entries: [(&str, String); N],
 ) -> Value {
     let pairs = pairs.iter().flat_map(|(name, pair)| {
         cert_and_key_file_names(name).into_iter().zip([pair.certificate.clone(), pair.key.clone()])
     });
-    let data = pairs.chain(more.map(|(key, text)| (key.to_owned(), text)));
+    let data = pairs.chain(extra_entries.map(|(key, text)| (key.to_owned(), text)));
     let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
     json!({
         "apiVersion": "v1",

@@ -294,11 +294,11 @@ fn common_name(name: &str) -> DistinguishedName {
     names
 }
 
-fn set_validity(params: &mut CertificateParams, now: Timestamp, time: SignedDuration) {
+fn set_validity(params: &mut CertificateParams, now: Timestamp, lifetime: SignedDuration) {
     let at = |time: Timestamp| {
         let since_1970 = u64::try_from(time.as_second()).unwrap_or_default();
         date_time_ymd(1970, 1, 1) + Duration::from_secs(since_1970)
     };
     params.not_before = at(now - BACKDATE_PERIOD);
-    params.not_after = at(now + time);
+    params.not_after = at(now + lifetime);
 }

@@ -106,24 +106,24 @@ pub fn legacy_backup_pod_name(backup: &str, attempt: u32) -> String {
 }
 
 #[must_use]
-pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>) -> Value {
+pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_>) -> Value {
     let name = backup.metadata.name.as_deref().unwrap_or_default();
-    let cluster = from.cluster;
+    let cluster = inputs.cluster;
     let time = backup.requested_at().map(|it| it.to_string()).unwrap_or_default();
-    let (member, store) = (cluster.member_dns_name(from.member), json!(from.store).to_string());
+    let (member, store) = (cluster.member_dns_name(inputs.member), json!(inputs.store).to_string());
     let mut arguments = to_strings(["agent", "backup", "--member", &member, "--store", &store]);
     arguments.extend(to_strings(["--cluster", &cluster.namespace_name_and_uid()]));
     arguments.extend(to_strings(["--name", name, "--time", &time]));
-    arguments.extend(from.more.iter().cloned());
-    let resources = template::agent_resources(from.resources);
-    let mut container = agent_container(from.image, &arguments, from.store, resources);
-    let tls = from.tls.as_deref().map(tls::agent_tls_env_vars).into_iter().flatten();
-    for variable in tls.chain(literal_env_vars(from.variables)) {
+    arguments.extend(inputs.more.iter().cloned());
+    let resources = template::agent_resources(inputs.resources);
+    let mut container = agent_container(inputs.image, &arguments, inputs.store, resources);
+    let tls = inputs.tls.as_deref().map(tls::agent_tls_env_vars).into_iter().flatten();
+    for variable in tls.chain(literal_env_vars(inputs.variables)) {
         push_to_array(&mut container["env"], variable);
     }
     let own_labels = [(BACKUP_LABEL, name), (CLUSTER_LABEL, cluster.name.as_str())];
     let labels = agent_labels("etcd-backup", &cluster.name, own_labels);
-    let labels = template::labels_distinct_from_members(from.template, labels, &cluster.labels());
+    let labels = template::labels_distinct_from_members(inputs.template, labels, &cluster.labels());
     let mut pod = json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -131,7 +131,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
             "name": backup_pod_name(name, attempt),
             "namespace": cluster.namespace,
             "labels": labels,
-            "annotations": template::inherited_annotations(from.template).collect::<BTreeMap<_, _>>(),
+            "annotations": template::inherited_annotations(inputs.template).collect::<BTreeMap<_, _>>(),
             "ownerReferences": [{
                 "apiVersion": "etcd.etcd.io/v1alpha1",
                 "kind": "EtcdBackup",
@@ -141,12 +141,12 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, from: &BackupPodInputs<'_>)
                 "blockOwnerDeletion": true,
             }],
         },
-        "spec": base_pod_spec(from.template, from.store),
+        "spec": base_pod_spec(inputs.template, inputs.store),
     });
     pod["spec"]["containers"] = json!([container]);
-    let affinity = template::preferred_node_affinity(from.template);
+    let affinity = template::preferred_node_affinity(inputs.template);
     insert_optional_fields(&mut pod["spec"], [("affinity", affinity)]);
-    with_workload_identity(pod, from.store)
+    with_workload_identity(pod, inputs.store)
 }
 
 #[must_use]
@@ -161,17 +161,17 @@ pub fn restore_pod(
     desired: &Desired,
     image: &str,
     variables: &BTreeMap<String, String>,
-    from: &RestoreSource,
+    source: &RestoreSource,
     now: Timestamp,
 ) -> Value {
     let identity = &desired.identity;
-    let (_, member) = identity.restored_cluster_and_member_id(&from.backup, from.replaces.as_ref());
+    let (_, member) = identity.restored_cluster_and_member_id(&source.backup, source.replaces.as_ref());
     let dir = data_dir(member);
-    let arguments = agent_fetch_arguments(desired, from, &dir, now);
+    let arguments = agent_fetch_arguments(desired, source, &dir, now);
     let data = json!({"name": "data", "mountPath": DATA_MOUNT});
-    let resources = with_snapshot_storage(&desired.resources, from.size);
+    let resources = with_snapshot_storage(&desired.resources, source.size);
     let of_agent = template::agent_resources(&resources);
-    let mut fetch = agent_container(image, &arguments, &from.store, of_agent);
+    let mut fetch = agent_container(image, &arguments, &source.store, of_agent);
     push_to_array(&mut fetch["volumeMounts"], data.clone());
     for variable in literal_env_vars(variables) {
         push_to_array(&mut fetch["env"], variable);
@@ -180,7 +180,7 @@ pub fn restore_pod(
         "name": RESTORE_CONTAINER,
         "image": desired.image,
         "command": [ETCDUTL_PATH],
-        "args": etcdutl_restore_arguments(identity, from, &dir),
+        "args": etcdutl_restore_arguments(identity, source, &dir),
         "resources": resources,
         "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
@@ -195,7 +195,7 @@ pub fn restore_pod(
     metadata["annotations"][PEER_URL_ANNOTATION] = json!(identity.peer_url(0));
     // Otherwise `kubectl logs` defaults to the restore container, which is still waiting for the agent.
     metadata["annotations"]["kubectl.kubernetes.io/default-container"] = json!(AGENT_CONTAINER);
-    let mut spec = base_pod_spec(user, &from.store);
+    let mut spec = base_pod_spec(user, &source.store);
     let affinity = template::restore_pod_affinity(user, &labels, &identity.labels());
     let affinity = affinity.map(|it| json!(it));
     let spread = user.topology_spread_constraints.as_ref().map(|it| json!(it));
@@ -204,25 +204,25 @@ pub fn restore_pod(
     metadata["labels"] = json!(labels);
     let claim = json!({"claimName": identity.pvc_name(0)});
     push_to_array(&mut spec["volumes"], json!({"name": "data", "persistentVolumeClaim": claim}));
-    spec["initContainers"] = match from.is_data_dir {
+    spec["initContainers"] = match source.is_data_dir {
         true => {
-            let copy = data_dir_copy_container(image, from, template::agent_resources(&resources));
-            json!([copy, etcd_sidecar_container(desired, from.size), fetch])
+            let copy = data_dir_copy_container(image, source, template::agent_resources(&resources));
+            json!([copy, etcd_sidecar_container(desired, source.size), fetch])
         }
         false => json!([fetch]),
     };
     spec["containers"] = json!([restore]);
     let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec});
-    mount_decryption_keys(&mut pod, from.keys.as_ref());
-    with_workload_identity(pod, &from.store)
+    mount_decryption_keys(&mut pod, source.keys.as_ref());
+    with_workload_identity(pod, &source.store)
 }
 
 /// Renders the container that copies an etcd data directory into the pod's scratch volume. etcd modifies any directory
 /// that it opens, so the restore must work on a copy to leave the original intact.
-fn data_dir_copy_container(image: &str, from: &RestoreSource, resources: Value) -> Value {
-    let store = json!(from.store).to_string();
-    let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &from.backup]);
-    let mut copy = agent_container(image, &arguments, &from.store, resources);
+fn data_dir_copy_container(image: &str, source: &RestoreSource, resources: Value) -> Value {
+    let store = json!(source.store).to_string();
+    let arguments = to_strings(["agent", "copy", "--store", &store, "--folder", &source.backup]);
+    let mut copy = agent_container(image, &arguments, &source.store, resources);
     copy["name"] = json!(COPY_CONTAINER);
     copy
 }
@@ -284,45 +284,45 @@ pub fn with_pull_policy(mut pod: Value, policy: Option<&str>) -> Value {
 
 fn agent_fetch_arguments(
     desired: &Desired,
-    from: &RestoreSource,
+    source: &RestoreSource,
     dir: &str,
     now: Timestamp,
 ) -> Vec<String> {
     let folder = dir.strip_prefix(DATA_MOUNT).map(|it| it.trim_matches('/').to_owned());
-    let (store, version) = (json!(from.store).to_string(), desired.version.to_string());
+    let (store, version) = (json!(source.store).to_string(), desired.version.to_string());
     let quota = desired.options.effective_quota_bytes().to_string();
     let mut arguments = to_strings(["agent", "fetch", "--store", &store, "--version", &version]);
     arguments.extend(to_strings(["--quota", &quota, "--data-dir", &folder.unwrap_or_default()]));
-    arguments.extend(if from.is_data_dir {
-        to_strings(["--file", &from.backup, "--served-at", &ETCD_SIDECAR_PORT.to_string()])
-    } else if from.is_file {
-        to_strings(["--file", &from.backup])
-    } else if from.backup.starts_with(RESTORE_TARGET_PREFIX) {
+    arguments.extend(if source.is_data_dir {
+        to_strings(["--file", &source.backup, "--served-at", &ETCD_SIDECAR_PORT.to_string()])
+    } else if source.is_file {
+        to_strings(["--file", &source.backup])
+    } else if source.backup.starts_with(RESTORE_TARGET_PREFIX) {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
-        to_strings(["--cluster", &from.cluster, "--from", LATEST_BACKUP, "--named", &from.backup])
+        to_strings(["--cluster", &source.cluster, "--from", LATEST_BACKUP, "--named", &source.backup])
     } else {
-        to_strings(["--cluster", &from.cluster, "--from", &from.backup])
+        to_strings(["--cluster", &source.cluster, "--from", &source.backup])
     });
-    let backed_up = from.backed_up.iter();
+    let backed_up = source.backed_up.iter();
     arguments.extend(backed_up.flat_map(|dir| ["--backed-up".to_owned(), dir.clone()]));
     let flags = [
-        ("--by-name", from.by_name),
+        ("--by-name", source.by_name),
         ("--certificates", desired.can_operator_log_in()),
-        ("--through-log", from.through_log),
+        ("--through-log", source.through_log),
     ];
     let flags = flags.into_iter().filter(|(_, is_set)| *is_set);
     arguments.extend(flags.map(|(flag, _)| flag.to_owned()));
-    if let Some(to) = from.to {
+    if let Some(to) = source.to {
         arguments.extend(to_strings(["--to", &to.to_string()]));
     }
     // The restore replays the log on top of an earlier backup.
-    if from.through_log {
-        arguments.extend(to_strings(["--named", &from.backup]));
+    if source.through_log {
+        arguments.extend(to_strings(["--named", &source.backup]));
     }
     // Start above any revision that clients may have seen, even after earlier restores: no etcd sustains 10,000 writes
     // per second. The value has 14 digits because Lua's JSON rounds longer ones, and a watch from a rounded revision
     // misses events. Drills keep the exact revision, because they compare it.
-    if !from.exact {
+    if !source.exact {
         let begin_at = (now.as_microsecond() / 100).to_string();
         arguments.extend(to_strings(["--begin-at", &begin_at]));
     }
@@ -331,12 +331,12 @@ fn agent_fetch_arguments(
 
 fn etcdutl_restore_arguments(
     identity: &ClusterIdentity,
-    from: &RestoreSource,
+    source: &RestoreSource,
     data_dir: &str,
 ) -> Vec<String> {
     let (name, url) = (identity.member_name(0), identity.peer_url(0));
     let snapshot = format!("{STAGING_DIR}/{SNAPSHOT_FILE}");
-    let token = identity.restore_cluster_token(&from.backup, from.replaces.as_ref());
+    let token = identity.restore_cluster_token(&source.backup, source.replaces.as_ref());
     let mut arguments = to_strings(["snapshot", "restore", &snapshot, "--data-dir", data_dir]);
     arguments.extend(to_strings(["--name", &name, "--initial-cluster", &format!("{name}={url}")]));
     arguments.extend(to_strings(["--initial-cluster-token", &token]));
@@ -349,28 +349,28 @@ pub(super) fn to_strings<const N: usize>(arguments: [&str; N]) -> Vec<String> {
 }
 
 pub(super) fn agent_labels<const N: usize>(
-    what: &str,
+    app_name: &str,
     cluster: &str,
-    more: [(&str, &str); N],
+    extra_labels: [(&str, &str); N],
 ) -> BTreeMap<String, String> {
     let common = [
-        ("app.kubernetes.io/name", what),
+        ("app.kubernetes.io/name", app_name),
         (INSTANCE_LABEL, cluster),
         ("app.kubernetes.io/managed-by", "etcd-operator"),
         // A pod restored by Velero would repeat its work.
         (VELERO_EXCLUDE_LABEL, "true"),
     ];
-    let all = common.into_iter().chain(more);
+    let all = common.into_iter().chain(extra_labels);
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-pub(super) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
+pub(super) fn base_pod_spec(member_template: &PodTemplate, store: &Store) -> Value {
     let mut spec = json!({
         "restartPolicy": "Never",
         "activeDeadlineSeconds": ACTIVE_DEADLINE_SECONDS,
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
-        "securityContext": security_context(members),
+        "securityContext": security_context(member_template),
         "readinessGates": template::never_passing_readiness_gates(),
         "volumes": [{"name": "staging", "emptyDir": {}}],
     });
@@ -384,9 +384,9 @@ pub(super) fn base_pod_spec(members: &PodTemplate, store: &Store) -> Value {
         let secret = json!({"secretName": secret, "optional": true, "items": file});
         push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
     }
-    insert_optional_fields(&mut spec, scheduling_fields(members));
+    insert_optional_fields(&mut spec, scheduling_fields(member_template));
     select_linux_nodes(&mut spec["nodeSelector"]);
-    let mut tolerations = members.tolerations.clone();
+    let mut tolerations = member_template.tolerations.clone();
     tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
         key: Some(taint.to_owned()),
         operator: Some("Exists".to_owned()),

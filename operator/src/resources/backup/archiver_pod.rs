@@ -56,15 +56,15 @@ pub(crate) fn archiver_backup_name_prefix(cluster: &str) -> String {
 
 /// Renders the log archiver pod. Returns `None` if continuous backup is disabled.
 #[must_use]
-pub fn archiver_pod(desired: &Desired, from: &ArchiverPodInputs<'_>) -> Option<Value> {
-    let (identity, store) = (&desired.identity, &from.options.store);
-    let arguments = archiver_arguments(identity, from, from.options.continuous.as_ref()?);
+pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option<Value> {
+    let (identity, store) = (&desired.identity, &inputs.options.store);
+    let arguments = archiver_arguments(identity, inputs, inputs.options.continuous.as_ref()?);
     let limits = desired.resources.limits.clone().unwrap_or_default();
     let resources =
         json!({"requests": BTreeMap::from(ARCHIVER_RESOURCE_REQUESTS), "limits": limits});
-    let mut container = agent_container(from.image, &arguments, store, resources);
-    let tls = from.over_tls.then(|| tls::agent_tls_env_vars(&identity.tls_secret_name()));
-    for variable in tls.into_iter().flatten().chain(literal_env_vars(from.variables)) {
+    let mut container = agent_container(inputs.image, &arguments, store, resources);
+    let tls = inputs.over_tls.then(|| tls::agent_tls_env_vars(&identity.tls_secret_name()));
+    for variable in tls.into_iter().flatten().chain(literal_env_vars(inputs.variables)) {
         push_to_array(&mut container["env"], variable);
     }
     container["ports"] = json!([{"name": "http", "containerPort": ARCHIVER_HTTP_PORT}]);
@@ -151,20 +151,20 @@ pub(crate) fn pod_hash(pod: &Value) -> Option<String> {
 
 fn archiver_arguments(
     identity: &ClusterIdentity,
-    from: &ArchiverPodInputs<'_>,
-    how: &Continuous,
+    inputs: &ArchiverPodInputs<'_>,
+    continuous: &Continuous,
 ) -> Vec<String> {
     let [host, ..] = identity.client_dns_names();
-    let store = json!(from.options.store).to_string();
+    let store = json!(inputs.options.store).to_string();
     let cluster = identity.namespace_name_and_uid();
-    let (recoveries, address) = (from.recoveries.to_string(), format!("[::]:{ARCHIVER_HTTP_PORT}"));
+    let (recoveries, address) = (inputs.recoveries.to_string(), format!("[::]:{ARCHIVER_HTTP_PORT}"));
     let mut arguments = to_strings(["agent", "follow", "--member", &host, "--store", &store]);
     arguments.extend(to_strings(["--cluster", &cluster, "--recoveries", &recoveries]));
     arguments.extend(to_strings(["--http-address", &address]));
-    let times = [("--interval", how.interval_seconds()), ("--log-hours", how.retention_hours())];
+    let times = [("--interval", continuous.interval_seconds()), ("--log-hours", continuous.retention_hours())];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));
-    arguments.extend(encryption_recipient_args(from.options));
+    arguments.extend(encryption_recipient_args(inputs.options));
     arguments
 }
 

@@ -35,9 +35,9 @@ pub(in crate::resources) fn never_passing_readiness_gates() -> Value {
 }
 
 /// Returns the user's labels from `template` plus `operator_labels`, which win if both have the same key.
-pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
+pub(super) fn merged_labels(template: &PodTemplate, operator_labels: Labels) -> Labels {
     let mut labels = template.metadata.labels.clone();
-    labels.extend(own);
+    labels.extend(operator_labels);
     labels
 }
 
@@ -48,14 +48,14 @@ pub(super) fn merged_labels(template: &PodTemplate, own: Labels) -> Labels {
 /// the members' anti-affinity selects are dropped too, so that the pod can share a node with a member.
 pub(super) fn labels_distinct_from_members(
     template: &PodTemplate,
-    own: Labels,
-    member: &Labels,
+    agent_labels: Labels,
+    member_labels: &Labels,
 ) -> Labels {
     let mut beside = template.metadata.labels.clone();
     beside.retain(|key, _| has_tool_domain_prefix(key));
-    beside.extend(own.clone());
-    let selected = selector_match_counter(template, member);
-    let all = merged_labels(template, own);
+    beside.extend(agent_labels.clone());
+    let selected = selector_match_counter(template, member_labels);
+    let all = merged_labels(template, agent_labels);
     for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OPERATOR_LABEL_PREFIX)) {
         let mut other = beside.clone();
         // A selector may also match the absence of a label.
@@ -73,11 +73,11 @@ pub(super) fn labels_distinct_from_members(
 /// selectors of the affinity rules and of the topology spread constraints.
 fn selector_match_counter(
     template: &PodTemplate,
-    member: &Labels,
+    member_labels: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
-    let (member, mut selectors) = (merged_labels(template, member.clone()), Vec::new());
-    collect_selectors(&json!(template.affinity), &member, &mut selectors);
-    collect_selectors(&json!(template.topology_spread_constraints), &member, &mut selectors);
+    let (member_labels, mut selectors) = (merged_labels(template, member_labels.clone()), Vec::new());
+    collect_selectors(&json!(template.affinity), &member_labels, &mut selectors);
+    collect_selectors(&json!(template.topology_spread_constraints), &member_labels, &mut selectors);
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
@@ -88,13 +88,13 @@ fn selector_match_counter(
 /// label. Anti-affinity could then keep the pod off the members' nodes.
 pub(super) fn labels_for_ready_pod(
     template: &PodTemplate,
-    own: Labels,
-    member: &Labels,
+    agent_labels: Labels,
+    member_labels: &Labels,
 ) -> Option<Labels> {
-    let beside = labels_distinct_from_members(template, own.clone(), member);
+    let beside = labels_distinct_from_members(template, agent_labels.clone(), member_labels);
     let mut apart = beside.clone();
-    apart.retain(|key, _| key != INSTANCE_LABEL && (own.contains_key(key) || is_mesh_label(key)));
-    let selected = selector_match_counter(template, member);
+    apart.retain(|key, _| key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_mesh_label(key)));
+    let selected = selector_match_counter(template, member_labels);
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 
@@ -111,13 +111,13 @@ fn has_tool_domain_prefix(key: &str) -> bool {
 
 /// Recursively collects the label selectors in `spec_fragment` into `found`. Expands `matchLabelKeys` and
 /// `mismatchLabelKeys` as Kubernetes would for a pod that has `member_labels`.
-fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
-    let selector = part.get("labelSelector").cloned();
+fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut Vec<Selector>) {
+    let selector = spec_fragment.get("labelSelector").cloned();
     let selector = selector.and_then(|it| serde_json::from_value::<LabelSelector>(it).ok());
     if let Some(mut selector) = selector.and_then(|it| Selector::try_from(it).ok()) {
         let own = |keys: &str| {
-            let keys = part[keys].as_array().into_iter().flatten();
-            let own = keys.filter_map(|key| member.get_key_value(key.as_str()?));
+            let keys = spec_fragment[keys].as_array().into_iter().flatten();
+            let own = keys.filter_map(|key| member_labels.get_key_value(key.as_str()?));
             own.map(|(key, value)| (key.clone(), value.clone())).collect::<Vec<_>>()
         };
         let same = own("matchLabelKeys").into_iter();
@@ -126,11 +126,11 @@ fn collect_selectors(part: &Value, member: &Labels, found: &mut Vec<Selector>) {
         selector.extend(different.map(|(key, value)| Expression::NotEqual(key, value)));
         found.push(selector);
     }
-    match part {
+    match spec_fragment {
         Value::Object(fields) => {
-            fields.values().for_each(|it| collect_selectors(it, member, found))
+            fields.values().for_each(|it| collect_selectors(it, member_labels, found))
         }
-        Value::Array(items) => items.iter().for_each(|it| collect_selectors(it, member, found)),
+        Value::Array(items) => items.iter().for_each(|it| collect_selectors(it, member_labels, found)),
         _ => {}
     }
 }
@@ -158,14 +158,14 @@ pub(super) fn inherited_annotations(
 /// this pod runs. Terms that require running near other members are dropped, because no member exists yet.
 pub(super) fn restore_pod_affinity(
     template: &PodTemplate,
-    own: &Labels,
-    member: &Labels,
+    agent_labels: &Labels,
+    member_labels: &Labels,
 ) -> Option<Affinity> {
-    let member = merged_labels(template, member.clone());
+    let member_labels = merged_labels(template, member_labels.clone());
     let mut affinity = template.affinity.clone()?;
     let wants_members = |term: &PodAffinityTerm| {
         let selector = term.label_selector.clone().unwrap_or_default();
-        Selector::try_from(selector).is_ok_and(|it| it.matches(&member) && !it.matches(own))
+        Selector::try_from(selector).is_ok_and(|it| it.matches(&member_labels) && !it.matches(agent_labels))
     };
     if let Some(near) = &mut affinity.pod_affinity
         && let Some(terms) = &mut near.required_during_scheduling_ignored_during_execution
@@ -187,9 +187,9 @@ pub(super) fn preferred_node_affinity(template: &PodTemplate) -> Option<Value> {
 
 /// Returns the resources of a backup agent container. They are copied from the members, so a LimitRange that accepts
 /// the members also accepts the agent. As in Kubernetes, a missing request defaults to the limit.
-pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
-    let limits = members.limits.clone().unwrap_or_default();
-    let requests = members.requests.clone().unwrap_or_default();
+pub(super) fn agent_resources(member_resources: &ResourceRequirements) -> Value {
+    let limits = member_resources.limits.clone().unwrap_or_default();
+    let requests = member_resources.requests.clone().unwrap_or_default();
     let of_members = |name: &str| requests.get(name).or_else(|| limits.get(name)).cloned();
     let defaults = [("cpu", "100m"), ("memory", "128Mi")];
     let requested = defaults
@@ -203,9 +203,9 @@ pub(super) fn agent_resources(members: &ResourceRequirements) -> Value {
 /// Returns `None` if there is nothing to remove, because both requests came from `member_resources`.
 pub(crate) fn without_default_requests(
     pod: &Value,
-    members: &ResourceRequirements,
+    member_resources: &ResourceRequirements,
 ) -> Option<Value> {
-    let own = [&members.requests, &members.limits].map(|it| it.iter().flatten());
+    let own = [&member_resources.requests, &member_resources.limits].map(|it| it.iter().flatten());
     let own: Vec<_> = own.into_iter().flatten().map(|(name, _)| name).collect();
     let defaults = ["cpu", "memory"].into_iter();
     let defaults: Vec<_> = defaults.filter(|name| !own.iter().any(|it| it == name)).collect();
@@ -220,28 +220,28 @@ pub(crate) fn without_default_requests(
 }
 
 /// Returns the resources for a backup agent pod. They are the members' resources, with ephemeral storage raised to fit
-/// a snapshot of `snapshot` bytes. Otherwise the kubelet would evict the pod for exceeding the members' limit.
+/// a snapshot of `snapshot_size` bytes. Otherwise the kubelet would evict the pod for exceeding the members' limit.
 ///
 /// If the members specify no ephemeral storage, the pod requests none either. A request could exceed a limit of the
 /// namespace, and a node that does not track ephemeral storage would reject the pod.
 #[must_use]
 pub fn with_snapshot_storage(
-    members: &ResourceRequirements,
-    snapshot: Option<i64>,
+    member_resources: &ResourceRequirements,
+    snapshot_size: Option<i64>,
 ) -> ResourceRequirements {
-    let mut resources = members.clone();
+    let mut resources = member_resources.clone();
     let limits = resources.limits.get_or_insert_default();
     let requests = resources.requests.get_or_insert_default();
     let (limit, request) =
         (limits.remove(EPHEMERAL_STORAGE), requests.get(EPHEMERAL_STORAGE).cloned());
-    let Some(snapshot) = snapshot.filter(|_| limit.is_some() || request.is_some()) else {
+    let Some(snapshot_size) = snapshot_size.filter(|_| limit.is_some() || request.is_some()) else {
         return resources;
     };
     let amount = |bytes: i64| Quantity(bytes.to_string());
-    let min_bytes = amount(snapshot + snapshot / 10);
+    let min_bytes = amount(snapshot_size + snapshot_size / 10);
     let request = request.map_or(min_bytes.clone(), |it| max_quantity(&it, &min_bytes).clone());
     // The database may grow in the meantime.
-    let max_bytes = amount(snapshot * 3 + (64 << 20));
+    let max_bytes = amount(snapshot_size * 3 + (64 << 20));
     let max_bytes = limit.map_or(max_bytes.clone(), |it| max_quantity(&it, &max_bytes).clone());
     limits.insert(EPHEMERAL_STORAGE.to_owned(), max_quantity(&max_bytes, &request).clone());
     requests.insert(EPHEMERAL_STORAGE.to_owned(), request);
