@@ -423,7 +423,7 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "the new member has all data, but stays a learner until you approve the \
+                    "the new member has all data, but is a learner and serves no requests until you approve the \
                      removal of the external members ({others}). Make sure that those members \
                      will not be restarted. Then run {word} and immediately point clients at this \
                      cluster"
