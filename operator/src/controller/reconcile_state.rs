@@ -23,7 +23,8 @@ pub(super) enum NextRoundTiming {
     In(Duration),
 }
 
-/// State that a reconcile keeps across its rounds, because the caches may lag.
+/// State that one reconcile carries from each observe-plan-execute round to the next. It is kept in memory because the
+/// caches may not show the previous round's writes yet.
 pub(super) struct ReconcileState {
     /// The members' current setup, such as DNS domain and peer TLS.
     pub(super) setup: CurrentMemberConfig,
@@ -36,7 +37,7 @@ pub(super) struct ReconcileState {
     pub(super) done: Option<Action>,
     /// The time at which this reconcile first found no quorum. `None` while a quorum responds.
     pub(super) silent_since: Option<Instant>,
-    /// Whether a status write that changes only message text has been deferred.
+    /// Whether a postponed status write is pending. A write may be postponed if it changes only message text.
     pub(super) status_is_due: bool,
 }
 

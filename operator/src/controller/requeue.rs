@@ -25,13 +25,15 @@ const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
 const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 
-/// Minimum requeue delay before a scheduled backup. Avoids a busy loop if the wall clock lags behind the timer.
+/// Minimum requeue delay while waiting for a scheduled backup. The timer may fire just before the wall clock reaches
+/// the scheduled time. Without a minimum, the operator would then requeue in a busy loop.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
 /// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.
 const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 
-/// Whether the operator queried at least one member or cluster to be joined, and every query failed.
+/// Whether every query to etcd failed, including any query to the cluster in `spec.bootstrap.join`. Returns `false` if
+/// there were no queries.
 fn is_unreachable(observed: &Observed) -> bool {
     let join = observed.others.host.iter().map(|it| it.found.is_ok());
     let members = observed.reports.values().chain(observed.others.answers.values());
@@ -128,14 +130,15 @@ impl ReconcileRound<'_> {
         backup.map_or(longest, |left| left.max(MIN_BACKUP_START_DELAY).min(longest))
     }
 
-    /// Whether to delay reporting a quorum loss because a leader election may be in progress. The delay lasts at least
-    /// [`ELECTION_GRACE_PERIOD`]. The first observation without quorum is never reported, however long it took, because
-    /// the operator itself may have been suspended during that observation.
+    /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is
+    /// given at least [`ELECTION_GRACE_PERIOD`] to finish.
     pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
             return false;
         }
+        // Never report the first observation without quorum, however long it took: the operator process itself may have
+        // been suspended during it.
         let is_first = self.progress.silent_since.is_none();
         let silent_since = *self.progress.silent_since.get_or_insert(began);
         let timeout = ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);

@@ -23,11 +23,11 @@ use crate::{
     report,
 };
 
-/// Delay between attempts to disable etcd authentication, which must happen before members stop requiring client
-/// certificates.
+/// Delay between attempts to disable etcd authentication when client certificates are being turned off.
 const AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Whether the PVC annotations need an update, because `after` has a new cluster ID, member, PVC or etcd version.
+/// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. The caller then updates the PVC
+/// annotations that record the membership.
 fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> bool {
     let is_known = |new: &MemberStatus| {
         let mut old = before.members.iter();
@@ -37,7 +37,7 @@ fn have_members_changed(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -
 }
 
 impl ReconcileRound<'_> {
-    /// Runs one round (observe, plan, execute, report) and returns when the next one is due.
+    /// Runs one round (observe, plan, execute, report). The result says when to run the next round.
     pub(super) async fn run_round(
         mut self,
         objects: ClusterObjects,
@@ -79,9 +79,12 @@ impl ReconcileRound<'_> {
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
 
-    /// Plans the round, and takes a rollout slot if needed. Not async, so no other cluster can take the slot meanwhile.
+    /// Computes the plan, subject to the operator-wide limits on concurrent restarts and scheduled backups.
+    ///
+    /// Only a few clusters may restart at once after an operator upgrade, so such a restart reserves a rollout slot.
     fn plan_within_fleet_limits(&self, observed: &mut Observed) -> (Plan, Option<PlannedRestart>) {
         let (context, desired) = (self.context, self.desired);
+        // This function must not await: another cluster could take the slot between the check and the reservation.
         let needs_slot = self.needs_rollout_slot(observed);
         if needs_slot {
             observed.release_waits = context.memory.rollout.wait_reason(&desired.identity.key());
@@ -100,7 +103,8 @@ impl ReconcileRound<'_> {
         (plan, restart)
     }
 
-    /// Runs the safety audit, which is independent of the planner, and then runs the plan's tasks if the audit passes.
+    /// Checks that the plan is safe, then runs its auxiliary tasks, such as backups. The check ([`audit`]) is
+    /// independent of the planner, so that it can catch planner bugs.
     async fn audit_and_run_tasks(
         &self,
         plan: &Plan,

@@ -25,9 +25,10 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
-    /// When the API server last rejected a status because the CRD has only the fields of the first operator release.
+    /// The last time that a status write failed because the installed CRD is from the operator's first release.
     post_first_release_fields: LastStatusRejectionTime,
-    /// When the CRD last rejected just `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals` in a status.
+    /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
+    /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
     restore_fields: LastStatusRejectionTime,
 }
 

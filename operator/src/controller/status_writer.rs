@@ -13,13 +13,14 @@ use super::{
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
-    /// Replaces the cached status with the API server's if they differ, as they may after an operator restart. If so,
-    /// also rereads the pods from the API server, because their cache is probably stale too, and returns `true`.
+    /// Replaces a stale cached status with the one recently read from the API server, and returns whether it did. The
+    /// cache may be stale after an operator restart, for example.
     pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
         let live = context.memory.recent_live_status(self.cluster);
         let Some(live) = live.filter(|live| *live != self.progress.written) else { return false };
         self.progress.written = live;
+        // The pod cache is probably stale too.
         let pods = list_live_pods(&context.backend.kube, &self.desired.identity).await;
         self.progress.pods = pods.ok();
         true

@@ -40,8 +40,8 @@ const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
 /// clusters, and their reports would otherwise queue up in front of every reconcile's API requests.
 const MAX_CONCURRENT_STATUS_WRITES: usize = 16;
 
-/// Marks stopped members in a cluster's status whenever its pods change. `changed` yields these clusters. They are
-/// handled concurrently, so that a blocked request for one cluster does not delay the others.
+/// Runs forever, recording stopped members in the status of each cluster whose pods change. Clusters are handled
+/// concurrently, so that a blocked request for one does not delay the others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
     mut changed: UnboundedReceiver<ClusterKey>,

@@ -51,10 +51,12 @@ const RECONCILE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The target rate of periodic checks across all idle clusters. Limited because each check opens TLS connections. A
-/// failed member is still noticed at once, because the kubelet's probes change its pod's status.
+/// The target rate of periodic reconciles, summed over all idle clusters. The rate is limited because each reconcile
+/// opens TLS connections. This does not delay failure detection: a failed kubelet probe changes the pod's status, which
+/// triggers a reconcile.
 const IDLE_CHECKS_PER_SECOND: f64 = 50.0;
-/// The longest interval between idle reconciles. An alert fires after 5 minutes, so this leaves room for jitter.
+/// The longest interval between reconciles of an idle cluster. Even with jitter, it must stay below the 5 minutes after
+/// which the `EtcdReconcileStalled` alert fires.
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
 
 /// The state that the controllers of all watched namespaces share while this operator is the leader.
@@ -80,7 +82,8 @@ pub(super) struct ReconcileContext {
     pub(super) backup_slots: BackupSlots,
     pub(super) connections: ConnectionPool,
     pub(super) memory: ReconcileMemory,
-    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
+    /// Checks that this operator still holds the leader election Lease before each change to etcd. The Kubernetes
+    /// client makes the same check for its own writes.
     pub(super) lease: LeaseGuard,
     /// Tracks whether the installed CRD is older than this operator; see [`super::status_patch`].
     pub(super) old_crd: CrdCompatibility,

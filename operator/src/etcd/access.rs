@@ -112,7 +112,7 @@ impl fmt::Display for AccessChange {
         match self {
             Self::AddRole(role) => write!(f, "add role {role}"),
             Self::DeleteRole(role) => write!(f, "delete role {role}"),
-            Self::Grant(role, ..) => write!(f, "grant role {role} a permission"),
+            Self::Grant(role, ..) => write!(f, "grant a permission to role {role}"),
             Self::Revoke(role, _) => write!(f, "revoke a permission of role {role}"),
             Self::AddUser(user) => write!(f, "add user {user}"),
             Self::DeleteUser(user) => write!(f, "delete user {user}"),
@@ -123,10 +123,12 @@ impl fmt::Display for AccessChange {
     }
 }
 
-/// User name and password for a login that is meant to fail. etcd rejects an empty name.
+/// A dummy user name and password, used to test whether authentication is enabled. It is not `""`, because etcd rejects
+/// an empty name.
 const PROBE_USER_NAME: &str = "?";
 
-/// Infers from a login error whether etcd authentication is enabled. Returns an inconclusive error unchanged.
+/// Infers from a failed login whether etcd authentication is enabled. Any unrelated error, such as a timeout, is
+/// returned as `Err`.
 fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
     let EtcdCallError::Refused { message, .. } = &failed else { return Err(failed) };
     if message.contains("authentication failed") {

@@ -7,10 +7,6 @@
 //! full messages. The kubelet keeps the last 2048 bytes or 80 lines of the log (Kubernetes docs, "Customizing the
 //! termination message"). A truncated database causes a bus error, but the kubelet cuts off the lines that show this,
 //! so the operator sees only a crash loop.
-//!
-//! Raft logs diverge if members restored from older volume snapshots elect a leader and accept writes before the
-//! up-to-date member returns. In 3.6 the leader then exits; 3.5 silently leaves that member out. Raft reports a
-//! conflict with a committed entry where it first detects one (`maybeAppend` in `log.go`).
 
 use std::fmt;
 
@@ -41,6 +37,9 @@ pub enum ExitCause {
 
 const EXIT_PATTERNS: [(&str, ExitCause); 18] = [
     (".strict-reconfig-check", ExitCause::Fenced),
+    // Raft logs diverge if members restored from older volume snapshots elect a leader and accept writes before the
+    // up-to-date member returns. In 3.6 the leader then exits; 3.5 silently leaves that member out. Raft reports a
+    // conflict with a committed entry where it first detects one (`maybeAppend` in `log.go`).
     ("conflict with committed entry", ExitCause::Parted),
     ("panic: need non-empty snapshot", ExitCause::Parted),
     ("no space left on device", ExitCause::DiskFull),
@@ -89,8 +88,8 @@ impl fmt::Display for ExitCause {
             Self::Fenced => {
                 "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
             }
-            Self::DiskFull => "its volume is full, its data is there, and it needs more space. \
-                To fix this, raise spec.storage.size",
+            Self::DiskFull => "its volume is full, its data is there and has not been lost. \
+                To give the member more space, raise spec.storage.size",
             Self::LeftBehind => {
                 "the cluster already runs a later minor release of etcd than this member. To fix \
                  this, set spec.version to the cluster's minor release"

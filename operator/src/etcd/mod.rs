@@ -24,7 +24,7 @@ pub use failure::{EtcdCallError, LOGIN_REQUIRED_MESSAGE};
 use crate::api::version::EtcdVersion;
 pub use crate::compat::etcd::*;
 
-/// Short timeout for calls that a member answers alone, and for calls that either finish at once or hang.
+/// Timeout for calls that should return almost at once, such as `Status`, a single-key read or a leadership transfer.
 pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
 pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -389,8 +389,10 @@ async fn call_with_timeout<T>(
     }
 }
 
-/// This and the following constants limit the size of a member's responses, which the operator copies into the status
-/// and takes URLs from. Responses are untrusted, because a tenant can point `spec.bootstrap.join` at any server.
+// Size limits for a member's responses, which the operator copies into the status and takes URLs from. Responses are
+// untrusted, because a tenant can point `spec.bootstrap.join` at any server.
+
+/// The maximum length of the version string that the operator keeps from a member's status response.
 const MAX_VERSION_CHARS: usize = 64;
 const MAX_STATUS_ERRORS: usize = 32;
 const MAX_ERROR_CHARS: usize = 512;

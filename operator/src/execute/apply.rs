@@ -4,8 +4,8 @@
 //! Invariants:
 //! - An object is written only if it has drifted, and never if it belongs to another owner.
 //! - Services and configuration are written before the pods that need them.
-//! - Nothing is written for an EtcdCluster that has since changed or been deleted: Kubernetes would garbage-collect the
-//!   objects, but not their pods' PVCs.
+//! - Nothing is written for an EtcdCluster that has since changed or been deleted. Recreating a deleted cluster's
+//!   StatefulSet would leak PVCs: Kubernetes would garbage-collect the StatefulSet, but not the PVCs of its pods.
 //! - While the membership is unknown, the cached ConfigMap is verified against the API server before any write.
 
 use std::{
@@ -49,7 +49,7 @@ use crate::{
 struct MembershipSource<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
-    /// Objects with a conflicting name that the cluster does not own. They are never written.
+    /// Existing objects that have a name the cluster needs, but do not belong to it. The operator never writes them.
     unowned: &'a [UnownedObject],
     /// Cached result of [`Executor::is_config_current`]: whether `config` equals the ConfigMap in the API server.
     is_latest: OnceCell<bool>,
@@ -98,7 +98,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Hashes all inputs of the applied objects, including the `resourceVersion` of each live object.
+    /// Hashes the desired state and the `resourceVersion` of each live object. While this hash is unchanged, objects
+    /// that were up to date need not be compared again.
     fn hash_apply_inputs(&self, plan: &Plan, is_draining: bool, live: &LiveObjects) -> u64 {
         let mut hasher = DefaultHasher::new();
         DesiredStateVersion::from_cluster(self.cluster).hash(&mut hasher);
@@ -215,8 +216,9 @@ impl Executor<'_> {
         deleted.await.map(|it| it.is_ok())
     }
 
-    /// Whether the member list in `basis` is up to date. A list from etcd always is. A list from the cached ConfigMap
-    /// is up to date only if the API server has the same version of that ConfigMap.
+    /// Whether the member list that is about to be written to Kubernetes is up to date. A list read from etcd always
+    /// is. A list from the cached ConfigMap is up to date only if the API server has the same version of that
+    /// ConfigMap.
     ///
     /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
     /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
@@ -325,17 +327,16 @@ impl Executor<'_> {
         claim_template_size(live).is_some_and(|fixed| quantity::is_less(fixed, size))
     }
 
-    /// Returns the size for a new PVC: the largest of the spec's size and the existing PVCs' sizes, so that the new
-    /// member fits a copy of the database. The existing PVCs do not count if the plan replaces them with smaller ones.
+    /// Returns the size for a new PVC. This is the size in the spec, raised to that of the largest existing PVC so that
+    /// the database fits. If the plan is shrinking the volumes, only the spec counts.
     fn new_volume_size<'a>(&'a self, plan: &Plan, live: &'a LiveObjects) -> &'a Quantity {
         let existing = live.claims.values().filter(|_| !plan.shrinks_volumes);
         let sizes = existing.filter_map(observe::minimum_pvc_size);
         sizes.fold(&self.desired.storage_size, quantity::max_quantity)
     }
 
-    /// Creates the missing PVCs of current members. If the StatefulSet controller created them, they could be too small
-    /// or lack the owner reference. Creates no PVC for an ordinal that has no member, because that PVC would be
-    /// mistaken for the leftover of a removed member.
+    /// Creates the missing PVCs of current members. This is not left to the StatefulSet controller, whose PVCs could be
+    /// too small or lack the owner reference.
     async fn create_missing_pvcs(
         &self,
         plan: &Plan,
@@ -343,6 +344,7 @@ impl Executor<'_> {
         basis: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
+        // Only members get a PVC. A PVC at any other ordinal would be mistaken for the leftover of a removed member.
         let members = plan.config.iter().flat_map(BTreeMap::keys);
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
@@ -428,8 +430,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Applies `rendered` with server-side apply. Skips the write if it was just made and is not in the cache yet. If
-    /// the cached object `live` has since been deleted, does not recreate it, as the EtcdCluster may be gone too.
+    /// Writes `rendered` with server-side apply. `live` is the cached copy of the object, if there is one. An object
+    /// that was deleted after it was cached is not recreated.
     pub(super) async fn server_side_apply<K: NamespacedResource>(
         &self,
         live: Option<&K>,
@@ -438,10 +440,12 @@ impl Executor<'_> {
         let name = rendered["metadata"]["name"].as_str().unwrap_or_default();
         let object = format!("{} {name}", K::kind(&()));
         let seen = live.and_then(ResourceExt::resource_version);
+        // Do not repeat a write that the cache does not show yet.
         if self.memory.is_already_applied(self.cluster, &object, rendered, seen.as_deref()) {
             return Ok(());
         }
         let params = PatchParams::apply(FIELD_MANAGER).force();
+        // The UID keeps the apply from recreating a deleted object, whose EtcdCluster may be gone too.
         let mut with_uid = rendered.clone();
         if let Some(uid) = live.and_then(ResourceExt::uid) {
             with_uid["metadata"]["uid"] = json!(uid);

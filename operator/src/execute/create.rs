@@ -13,8 +13,10 @@ use crate::{
     resources::{FIELD_MANAGER, backup::agent_pod::without_default_requests},
 };
 
-/// Creates an object unless it exists, and returns `true` if it was created. An object that is not in the cache may
-/// still exist: a StatefulSet may have just created it, or the operator may have done so just before a crash.
+/// Creates an object unless it exists, and returns `true` if it was created.
+///
+/// Checking the cache first is not enough. It may not yet show an object that the StatefulSet controller has just
+/// created, or that the operator created just before a crash.
 ///
 /// # Errors
 /// Any API error other than `AlreadyExists`.
@@ -40,9 +42,10 @@ pub(crate) async fn create_from_json<K: NamespacedResource>(
     create_if_missing(objects, &object).await
 }
 
-/// Creates a backup, restore or log archiver pod unless it exists. If the API server rejects the pod, retries without
-/// the CPU and memory requests that the operator added as defaults. Keeps the requests that come from
-/// `member_resources`, which the user set for the etcd members.
+/// Creates a backup, restore or log archiver pod unless it exists.
+///
+/// If the API server rejects the pod, retries without the operator's default CPU and memory requests, so that the
+/// namespace's defaults apply. Requests that the user set in `member_resources` are kept.
 pub(crate) async fn create_agent_pod(
     pods: &Api<Pod>,
     pod: Value,

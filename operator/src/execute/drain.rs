@@ -1,7 +1,8 @@
-//! Takes a member out of the client Service before it is stopped or removed, and puts it back if that is called off.
+//! Takes a member out of the client Service before it is stopped or removed. Puts it back if that action is cancelled.
 //!
-//! The operator sets the pod's serving label to `false`, waits until the EndpointSlices no longer list the pod, and
-//! then gives kube-proxy time to follow. A drain only spares clients a delay, so it never blocks the action for good.
+//! The operator changes a pod label that the Service selects on. It then waits for the EndpointSlices to drop the pod,
+//! and for kube-proxy to update its rules. Draining only avoids a delay for clients, so the action goes ahead anyway
+//! after a timeout.
 
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ const ENDPOINT_UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
 const ENDPOINT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Executor<'_> {
-    /// Takes the member that `action` stops out of the client Service. Defers `action` until that has taken effect.
+    /// If `action` will stop a member, takes that member out of the client Service. Defers `action` until the change
+    /// has taken effect.
     pub(super) async fn drain_member(&self, action: &Action, observed: &Observed) -> StepResult {
         let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
         let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
@@ -59,12 +61,12 @@ impl Executor<'_> {
         }
     }
 
-    /// Labels member `target` as not serving, so that the client Service drops it. First labels unlabelled pods (from
-    /// an earlier release) as serving. Patches one pod per call, and defers the action until the cache shows all
-    /// labels.
+    /// Labels the target member's pod as not serving, so that the client Service drops it. Patches at most one pod per
+    /// call, and defers the action until the cache shows the right label on every pod.
     async fn update_serving_labels(&self, target: u32, observed: &Observed) -> StepResult {
         let mut others =
             observed.pods.iter().filter(|(it, pod)| **it != target && !pod.terminating);
+        // Pods from an earlier release have no serving label. Label them as serving first.
         let unlabelled = others.find(|(_, pod)| pod.serving_label.is_none());
         let own =
             || observed.pods.get_key_value(&target).filter(|it| it.1.serving_label != Some(false));
@@ -97,8 +99,8 @@ impl Executor<'_> {
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    /// Whether the client Service may still list `pod` as a ready endpoint. If an earlier release's RBAC role forbids
-    /// listing EndpointSlices, the operator relies on [`PROXY_SYNC_DELAY`] alone.
+    /// Whether the client Service may still list `pod` as a ready endpoint. Returns `false` if RBAC forbids listing
+    /// EndpointSlices, as an earlier release's role does. The caller then only waits for [`PROXY_SYNC_DELAY`].
     async fn is_listed_as_ready(&self, pod: &PodView) -> bool {
         let service = self.desired.identity.client_service_name();
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));

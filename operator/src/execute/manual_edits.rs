@@ -18,7 +18,8 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
-/// Default field values that the API server adds. A default missing from this list only costs an extra dry run.
+/// Default field values that the API server adds, and that therefore are not manual edits. The list need not be
+/// complete: before removing any other field, the operator checks with a dry run whether it is a default.
 const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -36,7 +37,7 @@ const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("resources", "{}"),
 ];
 
-/// Returns the part of an object in which manual additions are removed: the pod spec, or the ports of a Service.
+/// Returns a StatefulSet's pod spec or a Service's ports. Only these parts are checked for manually added fields.
 fn pod_spec_or_ports(object: &Value) -> Value {
     match &object["spec"]["template"]["spec"] {
         Value::Null => json!({"ports": object["spec"]["ports"]}),
@@ -107,14 +108,15 @@ impl Executor<'_> {
         self.namespaced_api::<K>().patch(&name, &params, &patch).await
     }
 
-    /// Records, for a warning event, the manually added `nodeSelector` keys that applying `desired` will remove (the
-    /// map is replaced whole). Skipped if the template hash has changed, as the keys may then be from an earlier spec.
+    /// Records the `nodeSelector` keys that someone added to the StatefulSet by hand. Applying `desired` replaces the
+    /// whole map, so these keys are lost, and a warning event lists them.
     pub(super) fn record_removed_node_selectors(&self, live: &StatefulSet, desired: &Value) {
         let live = json!(live);
         let hash = |set: &Value| {
             let annotations = &set["spec"]["template"]["metadata"]["annotations"];
             annotations[TEMPLATE_HASH_ANNOTATION].clone()
         };
+        // If the template hash has changed, extra keys may come from an earlier spec instead of a manual edit.
         if hash(&live) == hash(desired) {
             let nodes =
                 |set: &Value| json!({"nodeSelector": pod_spec_or_ports(set)["nodeSelector"]});
@@ -131,7 +133,7 @@ impl Executor<'_> {
         }
     }
 
-    /// Returns `desired` as the API server and its webhooks would store it. Uses a dry run with a generated name.
+    /// Creates `desired` as a dry run, and returns the object as the API server and its webhooks would store it.
     pub(super) async fn dry_run_create<K: NamespacedResource>(
         &self,
         desired: &Value,
@@ -139,6 +141,7 @@ impl Executor<'_> {
         let mut another: K =
             serde_json::from_value(desired.clone()).map_err(kube::Error::SerdeError)?;
         let metadata = another.meta_mut();
+        // A generated name avoids a conflict with the existing object.
         metadata.generate_name = metadata.name.take();
         let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
         let made = self.namespaced_api::<K>().create(&params, &another).await;

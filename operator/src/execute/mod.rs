@@ -73,15 +73,16 @@ pub struct Executor<'a> {
     pub desired: &'a Desired,
     /// Cached result of [`Executor::is_spec_current`].
     pub latest: &'a OnceCell<bool>,
-    /// Confirms leadership before each change to etcd. Kubernetes writes are guarded by the Kubernetes client instead.
+    /// Checks that this operator still holds the leader election Lease before each change to etcd. The Kubernetes
+    /// client makes the same check for its own writes.
     pub(crate) lease: &'a LeaseGuard,
-    /// The namespace of the operator's pods, which NetworkPolicies admit. `None` if unknown.
+    /// The namespace in which the operator runs, if known. The cluster's NetworkPolicy needs it to let the operator in.
     pub(crate) operator_namespace: Option<&'a str>,
     /// The operator's image, used for agent pods (backup, restore, log archiver). `None` if unknown.
     pub agent_image: Option<&'a str>,
     pub agent_pull_policy: Option<&'a str>,
     pub agent_variables: &'a BTreeMap<String, String>,
-    /// Paths of the fields that were removed from the pod template because they are not in the cluster's spec.
+    /// Paths of the manually added fields that the operator removed from the pod template, such as `tolerations`.
     pub taken_out: OnceCell<Vec<String>>,
 }
 
@@ -153,8 +154,10 @@ impl Executor<'_> {
         })
     }
 
-    /// Checks the action's preconditions, then takes the member to be stopped out of the client Service. That takes
-    /// several rounds, each of which checks again. In the last one, no request follows the check.
+    /// Checks the action's preconditions, then takes any member that it will stop out of the client Service.
+    ///
+    /// The action is deferred while the member drains, and each retry checks the preconditions again. Once the member
+    /// is drained, no further request delays the action after the check.
     async fn prepare_action(
         &self,
         action: &Action,
@@ -205,13 +208,13 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Whether the spec that this reconcile uses is still the latest. The answer is computed once per reconcile. The
-    /// check keeps the operator from acting on an outdated spec from a stale cache. The Sieve paper, on testing
-    /// Kubernetes controllers, calls that a "time travel" bug.
+    /// Whether this reconcile uses the latest spec, and not an outdated one from a stale cache. The answer is computed
+    /// once per reconcile.
     ///
     /// # Errors
     /// If the EtcdCluster cannot be read from the API server.
     pub async fn is_spec_current(&self) -> Result<bool, WriteFailed> {
+        // Acting on an outdated spec is the "time travel" bug of the Sieve paper on testing Kubernetes controllers.
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.
             Ok(self.memory.is_cached_spec_current(self.cluster) || self.live_spec_matches().await?)
@@ -257,7 +260,9 @@ impl Executor<'_> {
                 {
                     return Ok(client);
                 }
-                Ok(_) => last = "an external member reports a different member list".to_owned(),
+                Ok(_) => {
+                    last = "an external member did not confirm the expected member list".to_owned();
+                }
                 Err(why) => last = why,
             }
         }
@@ -269,8 +274,9 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `member` reports the same member list that the plan was based on. An external member's URL may point to a
-/// different cluster, whose quorum and join permission the operator has not checked.
+/// Whether `member` reports the same member list that the plan was based on. This guards against changing the wrong
+/// cluster: the URL of an external member could lead to any etcd cluster, even one that the operator may not join or
+/// whose quorum it has not checked.
 async fn reports_observed_member_list(member: &MemberClient, observed: &Observed) -> bool {
     let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
         members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()

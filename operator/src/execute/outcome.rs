@@ -101,8 +101,8 @@ pub struct WriteFailed {
 }
 
 impl WriteFailed {
-    /// Returns a wait reason for the cluster's status if retrying the request cannot help, because it is invalid, over
-    /// quota or forbidden.
+    /// Converts a permanent rejection by the API server into a wait reason for the cluster's status. A rejection is
+    /// permanent if the request is invalid, over quota or forbidden. Returns `None` for any other error.
     #[must_use]
     pub fn permanent_rejection(&self) -> Option<Waiting> {
         permanent_rejection(&self.source).map(|answer| Waiting::KubernetesRefuses {
@@ -111,9 +111,8 @@ impl WriteFailed {
         })
     }
 
-    /// Returns a description of the failed request and the API server's error message. Returns `None` if the failure is
-    /// transient, which means no response, a conflict, or overload (429, 503, 504). An error from an unavailable
-    /// webhook does not count as transient, and is returned.
+    /// Returns `(request description, API server message)`, or `None` if the failure is transient. Only these failures
+    /// are transient: no response, a conflict (409), and overload (429, 503, 504). An unavailable webhook is not.
     pub(crate) fn non_transient_error(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {

@@ -68,8 +68,7 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs. If the
-    /// check was slow, runs it once more: the operator may have been suspended, so the first result may be outdated.
+    /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs.
     async fn check_scale_down(&self, leaving: u64, observed: &Observed) -> Result<(), DeferReason> {
         let ask = async || {
             let pvcs = self.check_remaining_pvcs(leaving, observed);
@@ -77,13 +76,15 @@ impl Executor<'_> {
         };
         let asked = Instant::now();
         ask().await?;
+        // Repeat a slow check once. The operator process may have been suspended, so the result may be outdated.
         if asked.elapsed() < MAX_OBSERVATION_AGE {
             return Ok(());
         }
         ask().await
     }
 
-    /// Checks that every member still has its PVC before all pods are stopped. The cache may not show a deletion yet.
+    /// Checks that every member still has its PVC, so that stopping all pods loses no data. Asks the API server,
+    /// because the cache may not show a recent deletion.
     async fn check_all_pvcs_intact(&self, observed: &Observed) -> Result<(), DeferReason> {
         let members = observed.status.members.iter();
         let identity = &self.desired.identity;
@@ -143,10 +144,10 @@ impl Executor<'_> {
 
     /// Confirms with the API server that a member's data is really lost, and that its pod and PVC were not replaced.
     ///
-    /// The other checks depend on the evidence for the loss:
-    /// - A termination message: the pod must be entirely unchanged, because the member may be running again.
-    /// - An unreachable volume: the PV and the nodes must show that the volume is gone. The scheduler's message is not
-    ///   enough, because it is the same for a lost node and for a zone that temporarily has no node.
+    /// Two kinds of evidence for the loss need an extra check:
+    /// - If the evidence is etcd's termination message, the pod must be unchanged. Otherwise etcd may be running again.
+    /// - If the scheduler reports an unreachable volume, the PV and the nodes must show that the volume is gone. The
+    ///   scheduler reports the same for a lost node as for a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,

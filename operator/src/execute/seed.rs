@@ -64,7 +64,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Creates member `ordinal`'s PVC or, once the cache shows it, the seed pod that initializes its data directory.
+    /// Takes the next step in preparing a new member's volume. First creates the PVC. Once the PVC is in the cache, a
+    /// later call creates the seed pod, which initializes the data directory.
     async fn create_seed_pvc_or_pod(
         &self,
         cluster: &InitialCluster,
@@ -88,8 +89,10 @@ impl Executor<'_> {
         }
     }
 
-    /// Deletes a seed pod, the pod that initializes a new member's data directory. The member may start before the seed
-    /// pod is gone: the seed pod serves no clients, and the member waits until the database file is unlocked.
+    /// Deletes a seed pod (the pod that initializes a new member's data directory), without waiting for it to stop.
+    ///
+    /// It is safe to start the member meanwhile: the seed pod serves no clients, and etcd waits for the lock on the
+    /// database file.
     async fn delete_seed_pod(
         &self,
         ordinal: u32,

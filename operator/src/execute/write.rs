@@ -147,8 +147,10 @@ impl Executor<'_> {
         self.handle_write_response("patch", name, &seen, patched.map(Some), description)
     }
 
-    /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step. If the
-    /// object has changed or is gone, records `version` as outdated, so that a stale cache causes no second write.
+    /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step.
+    ///
+    /// If the object is no longer at `version`, remembers that this `resourceVersion` is outdated. That keeps the
+    /// operator from repeating the write while the cache still shows the old version.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
     fn handle_write_response<K: NamespacedResource>(
         &self,

@@ -240,7 +240,7 @@ fn describe_status_response(report: &MemberStatusResponse) -> String {
 fn describe_pod(observed: &Observed, ordinal: u32) -> String {
     let Some(pod) = observed.pods.get(&ordinal) else {
         let is_seeding = observed.seeds.contains_key(&ordinal);
-        return if is_seeding { "a seed pod, which initializes the volume" } else { "none" }
+        return if is_seeding { "a temporary pod that initializes the volume" } else { "none" }
             .to_owned();
     };
     let state = match (pod.terminating, pod.running, &pod.trouble) {
@@ -334,8 +334,8 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
     if !checks.is_empty() {
         notes.push(format!(
-            "this command does not check the next step's preconditions. Before the operator takes \
-             the step, it confirms that {}",
+            "this command does not check the next step's preconditions. Before taking the step, \
+             the operator confirms that {}",
             checks.join(", and that ")
         ));
     }
@@ -362,7 +362,7 @@ fn skipped_check_notes(
             is_outdated,
             "an operator upgrade changed the pod template, so the members need a restart. The \
              operator restarts only a few clusters at a time, and this command cannot tell whether \
-             this cluster has to wait",
+             this cluster has to wait for others to finish",
         ),
         (
             lacks_certificates(desired),

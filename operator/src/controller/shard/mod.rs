@@ -1,9 +1,10 @@
 //! Divides the clusters among several operators (shards), each with its own Lease.
 //!
-//! Selectors say which shard should manage a cluster, and `status.shardLease` says which one does. The two differ while
-//! a cluster moves: the old shard finishes its work and releases the cluster, and only then the new shard claims it. If
-//! the old shard is not running, the new one takes the cluster while it holds the old shard's Lease ([`takeover`]). A
-//! cluster without `status.shardLease` belongs to the Lease of an operator without shards.
+//! Label selectors say which shard should manage a cluster. `status.shardLease` names the Lease of the shard that
+//! manages it now. If that field is unset, the cluster belongs to the Lease that an unsharded operator uses.
+//!
+//! To move a cluster, the old shard finishes its work and releases the cluster. Then the new shard claims it. If the
+//! old shard is not running, the new shard first acquires the old shard's Lease ([`takeover`]).
 //!
 //! Invariants: two shards never act on one cluster at the same time, even if their selectors overlap. Every change of
 //! `status.shardLease` has the `resourceVersion` as a precondition.
@@ -59,7 +60,8 @@ pub(super) enum Ownership {
     Manage,
     /// Another shard manages the cluster.
     Ignore,
-    /// This operator must not manage the cluster, and it knows of no other shard that does.
+    /// No shard is known to manage the cluster, and this one may not. For example, the previous shard has released the
+    /// cluster, but this shard's selectors do not match it.
     Unmanaged,
     Release,
     Claim,
@@ -68,7 +70,8 @@ pub(super) enum Ownership {
 }
 
 pub(super) struct Shard {
-    /// This operator's Lease, and the Lease that owns clusters with no `shardLease`. `None` without leader election.
+    /// Two Lease names, as `(own, default)`. `own` is this operator's Lease. A cluster without `status.shardLease`
+    /// belongs to `default`. `None` if leader election is off.
     leases: Option<(String, String)>,
     selectors: Option<ShardSelectors>,
     clusters: Store<EtcdCluster>,
@@ -124,7 +127,7 @@ impl Shard {
         })
     }
 
-    /// Decides what to do with `cluster`, which must be the version that is in the cache now.
+    /// Decides whether this shard should manage, claim, release or ignore `cluster`. Pass the latest cached object.
     pub(super) fn ownership(&self, cluster: &EtcdCluster) -> Ownership {
         let is_selected = self.is_selected(cluster);
         let Some((own, unsharded)) = &self.leases else {
@@ -150,9 +153,10 @@ impl Shard {
         }
     }
 
-    /// Returns a guard that keeps the cluster in this shard, or `None` if this operator does not manage the cluster. A
-    /// missing cluster always gets a guard: the only work is to report it as missing, which any shard can safely do.
+    /// Returns a guard that keeps the cluster in this shard, or `None` if this operator does not manage the cluster.
     pub(super) fn try_acquire_work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
+        // A cluster that is not in the cache always gets a guard. The only work is to report it as missing, which any
+        // shard can safely do.
         if self.cached_cluster(&key).is_some_and(|it| self.ownership(&it) != Ownership::Manage) {
             return None;
         }
@@ -214,7 +218,8 @@ impl Shard {
     }
 }
 
-/// Takes the next step in moving `cluster` between shards. Returns `None` if this operator manages the cluster.
+/// Claims or releases `cluster` if it is moving between shards. Returns `None` if this shard manages the cluster, so
+/// the caller should reconcile it. Otherwise returns the time to check again.
 pub(super) async fn reconcile_ownership(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
@@ -285,7 +290,8 @@ async fn write_shard_lease(
             warn!(
                 namespace,
                 cluster = name,
-                "the CRD lacks status.shardLease: apply this release's CRDs"
+                "cannot assign the cluster to an operator shard, because the installed CRD lacks \
+                 status.shardLease. Apply this release's CRDs"
             );
             return Ok(ShardWriteOutcome::Pruned);
         }

@@ -1,8 +1,10 @@
-//! Takes clusters from a shard that is not running, and so cannot release them.
+//! Takes over clusters from an operator shard that is not running and therefore cannot release them.
 //!
-//! This operator acquires that shard's Lease like a standby replica would, claims the clusters, and releases the Lease.
-//! No replica of the other shard can act in between, and one that leads later starts with fresh caches. If the other
-//! shard is running, its Lease never expires, and it releases the clusters itself.
+//! This operator waits for the other shard's Lease to expire and acquires it, as a standby replica would. It then
+//! claims the clusters and releases the Lease. The other shard cannot act without its Lease, and starts with fresh
+//! caches when it next leads.
+//!
+//! A running shard keeps renewing its Lease, so no takeover happens. That shard releases the clusters itself.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -53,7 +55,8 @@ impl PendingTakeovers {
 }
 
 impl Shard {
-    /// Returns the clusters still to be taken over from the shard with `lease`, and forgets those that have moved.
+    /// Returns the clusters that this shard is waiting to take over from the shard that uses `lease`. Also drops
+    /// pending takeovers that are no longer needed.
     fn clusters_held_by(&self, lease: &str) -> Vec<Arc<EtcdCluster>> {
         let (mut pending, mut held) = (self.takeovers.lock(), Vec::new());
         let awaited = Ownership::AwaitRelease(lease.to_owned());
@@ -109,8 +112,8 @@ async fn take_over_from(lease: &str, context: &ReconcileContext) {
     let kube = held.leadership_guard().wrap_client(&context.backend.kube);
     tokio::select! {
         biased;
-        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "shard takeover \
-            interrupted"),
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "lost the other \
+            shard's Lease while taking over its clusters, retrying later"),
         () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
     }
 }
@@ -133,7 +136,8 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
     }
 }
 
-/// Tries once to take over each awaited cluster from `lease`. After a failure, the cluster's next reconcile asks again.
+/// Claims the clusters that this shard is taking over from the shard that uses `lease`. If a claim fails, that
+/// cluster's next reconcile queues the takeover again.
 async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_held_by(lease);
     shard.takeovers.lock().remove(lease);

@@ -47,9 +47,10 @@ impl UserCondition {
 }
 
 impl ReconcileRound<'_> {
-    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns `false` if members must not restart
-    /// yet. That is the case if client certificates are being turned off but etcd auth may still be on. A member that
-    /// restarted then could not identify its clients, and would lock them out.
+    /// Synchronizes etcd's users and roles with the cluster's EtcdUsers. Returns whether members may restart now.
+    ///
+    /// When client certificates are being turned off, restarts must wait until etcd authentication is disabled.
+    /// Otherwise a restarted member could not identify its clients, and would reject them.
     pub(super) async fn reconcile_users(
         &self,
         observed: &Observed,
@@ -107,7 +108,8 @@ impl ReconcileRound<'_> {
         Ok(may_act)
     }
 
-    /// Returns the EtcdUsers within the per-cluster limit, and marks the rest `TooManyUsers`. `None` before cache sync.
+    /// Returns the cluster's EtcdUsers, up to the per-cluster limit. Marks any others as not ready, with the reason
+    /// `TooManyUsers`. Returns `None` if the EtcdUser cache has not synced yet.
     async fn enforce_user_limit(&self) -> Result<Option<Vec<Arc<EtcdUser>>>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let Some(users) = self.context.indexes.cluster_users(&identity.namespace, &identity.name)
@@ -210,7 +212,8 @@ impl ReconcileRound<'_> {
         }
         if !found.enabled && !target.is_empty() && !observed.others.urls.is_empty() {
             let why = "cannot enable etcd authentication while the cluster has external members \
-                (those not run by this operator), because their clients have no certificates";
+                (those not run by this operator). Clients of those members have no certificates \
+                and would be locked out";
             self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
@@ -244,7 +247,8 @@ impl ReconcileRound<'_> {
         Ok(Ok(if users.is_empty() { UserSyncOutcome::Nobody } else { UserSyncOutcome::Settled }))
     }
 
-    /// Whether the API server confirms the cached EtcdCluster, and each EtcdUser whose access in etcd is about to change.
+    /// Whether the cache is recent enough to change etcd's users safely. Compares the cached EtcdCluster with the API
+    /// server's copy, and does the same for each EtcdUser whose access is about to change.
     async fn is_cache_current(
         &self,
         users: &[Arc<EtcdUser>],
@@ -270,7 +274,8 @@ impl ReconcileRound<'_> {
         Ok(self.executor().is_spec_current().await?)
     }
 
-    /// Reads this cluster's EtcdUser of that name from the API server, unless it is being deleted.
+    /// Fetches the EtcdUser named `user` from the API server. Returns `None` if it does not exist, is being deleted, or
+    /// belongs to another cluster.
     async fn read_live_user(&self, user: &str) -> Result<Option<EtcdUser>, ReconcileFailed> {
         let identity = &self.desired.identity;
         let users: Api<EtcdUser> =
@@ -311,8 +316,11 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
         && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
-/// Reads etcd's users and roles. Covers `root`, `client`, the users in `target`, and users that the operator created.
-/// Users from a joined cluster (`inherited`) are left out unless in `target`, which protects them from deletion.
+/// Reads from etcd the users and roles that concern the operator: `root`, `client`, the desired users, and the users
+/// that the operator created.
+///
+/// `inherited` lists the users that came from an existing cluster through `spec.bootstrap.join`. Those that are not
+/// desired are omitted, so that the operator does not delete them.
 async fn read_auth_state(
     member: &MemberClient,
     target: &BTreeMap<String, Permissions>,
@@ -387,8 +395,7 @@ fn user_status(
     status
 }
 
-/// Reports on the EtcdUsers that refer to a cluster which is not in the cache. Every other EtcdUser gets its status from
-/// the reconcile of its cluster.
+/// Marks the EtcdUsers of a nonexistent EtcdCluster as not ready. No cluster reconcile would write their status.
 pub(super) async fn report_orphaned_users(
     context: &ReconcileContext,
     (namespace, cluster): &ClusterKey,

@@ -56,7 +56,7 @@ pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-
 /// Page size for lists of metadata, whose items are small.
 const METADATA_PAGE_SIZE: u32 = 500;
 
-/// The caches of the cluster controller, and the streams that fill them while they are polled.
+/// The cluster controller's caches and watch streams. The streams must be polled to keep the caches up to date.
 pub(super) struct ClusterWatches {
     pub(super) streams: Vec<BoxStream<'static, ()>>,
     pub(super) queue: WorkQueue,
@@ -122,7 +122,8 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     ClusterWatches { streams, queue, clusters, namespaces, stores, indexes, secrets, touched }
 }
 
-/// Creates the watches for EtcdBackups and their pods. They also keep the cluster controller up to date.
+/// Creates the watches for EtcdBackups and their pods. The watches also track each cluster's latest backup, and request
+/// a reconcile of the cluster when a backup ends.
 pub(super) fn watch_backups(
     client: &Client,
     options: &Options,
@@ -220,8 +221,9 @@ impl<'a> WatchBuilder<'a> {
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
 
-    /// Watches EtcdClusters and returns their cache. It is indexed only by namespace, so the group key is always `""`.
+    /// Watches EtcdClusters and returns their cache, indexed by namespace.
     fn watch_etcd_clusters(&mut self) -> IndexedStore<EtcdCluster> {
+        // All clusters of a namespace share one index group, whose key is "".
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
         let (mut triggers, policy) =
             (ReconcileTriggers::for_cluster_edits(&self.queue), self.options.policy.clone());

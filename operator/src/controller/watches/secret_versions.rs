@@ -14,7 +14,7 @@ use kube::{core::PartialObjectMeta, runtime::watcher::Event};
 use super::triggers::owning_cluster;
 use crate::cluster::identity::ClusterKey;
 
-/// For each cluster, the hashes of its Secrets' names and `resourceVersion`s.
+/// The versions of each cluster's Secrets. The inner map is `hash(Secret name) -> hash(resourceVersion)`.
 type VersionsByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
 
 /// The number of a cluster's Secrets, and a hash of their names and `resourceVersion`s.
@@ -32,13 +32,13 @@ struct SecretVersionsState {
     current: VersionsByCluster,
     /// The versions received so far while the watch is listing the Secrets.
     listed: VersionsByCluster,
-    /// Whether the API server has denied the watch since the last event.
+    /// Whether the recorded versions may be outdated, because the API server has denied the watch request.
     is_outdated: bool,
 }
 
 impl SecretVersions {
-    /// Returns a digest that changes whenever one of the cluster's Secrets does. The digest counts no Secrets until the
-    /// watch has synced, or while the operator lacks permission to watch Secrets.
+    /// Returns a digest that changes whenever one of the cluster's Secrets changes. If the watch has not synced yet or
+    /// is forbidden, returns the digest of a cluster with no Secrets.
     pub(in crate::controller) fn digest(&self, cluster: &ClusterKey) -> SecretsDigest {
         let state = self.lock();
         let versions = state.current.get(cluster).filter(|_| !state.is_outdated);

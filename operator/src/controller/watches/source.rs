@@ -33,14 +33,16 @@ const DENIED_WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CacheRequirement {
     Required,
-    /// The operator stays ready if the watch is unavailable, as with the RBAC role or CRDs of an earlier release.
+    /// The operator stays ready even if it cannot watch this kind. For example, the installed RBAC role or CRDs may be
+    /// from an earlier release.
     Optional,
     /// The cache only reduces the number of API requests, so it never affects the operator's readiness.
     Shortcut,
 }
 
-/// Returns the events of a watch, which starts when the stream is polled. Errors are logged and retried. The operator is
-/// not ready while the watch is listing the objects.
+/// Returns a stream of watch events. The watch starts when the stream is first polled. Errors are logged and retried.
+///
+/// The operator's readiness probe fails while the watch lists the objects, except as [`CacheRequirement`] allows.
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,

@@ -16,10 +16,10 @@ use crate::{
 
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
-/// Requests the reconciles for the events of one watch.
+/// Turns the events of one Kubernetes watch into reconcile requests on the work queue.
 pub(super) struct ReconcileTriggers {
     queue: WorkQueue,
-    /// The queue priority of a reconcile that is triggered by a change to one object, as opposed to a relist.
+    /// The queue priority of a reconcile that follows a change to an object. Relists use background priority instead.
     priority: Priority,
     listed: BTreeSet<ClusterKey>,
 }
@@ -29,7 +29,7 @@ impl ReconcileTriggers {
         Self { queue: queue.clone(), priority: Priority::Urgent, listed: BTreeSet::new() }
     }
 
-    /// Returns the triggers for the watch of the EtcdClusters themselves.
+    /// Like [`Self::new`], but queues reconciles at [`Priority::Edit`]. Used for the watch on EtcdClusters.
     pub(super) fn for_cluster_edits(queue: &WorkQueue) -> Self {
         Self { priority: Priority::Edit, ..Self::new(queue) }
     }

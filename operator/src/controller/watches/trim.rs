@@ -8,7 +8,7 @@ use crate::api::{EtcdBackup, EtcdBackupStatus, EtcdUser};
 /// The annotation in which `kubectl apply` keeps a copy of the whole manifest.
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Removes the parts of a custom resource's metadata that repeat its spec.
+/// Saves memory by removing `managedFields` and kubectl's `last-applied-configuration` annotation from an object.
 pub(super) fn trim_custom_resource(object: &mut impl Resource) {
     let metadata = object.meta_mut();
     metadata.managed_fields = None;
@@ -25,7 +25,8 @@ pub(super) fn trim_finished_backup(backup: &mut EtcdBackup) {
     }
 }
 
-/// If an EtcdUser's `clusterRef` is empty, fills it from `status.cluster`, so that the user keeps its access.
+/// Sets an EtcdUser's empty `spec.clusterRef.name` to the cluster recorded in its status. Otherwise the EtcdUser would
+/// belong to no cluster, and the operator would delete its etcd user.
 pub(super) fn fill_empty_cluster_ref(user: &mut EtcdUser) {
     let named = &mut user.spec.cluster_ref.name;
     if let Some(known) = user.status.as_ref().and_then(|it| it.cluster.as_ref())

@@ -30,7 +30,8 @@ use crate::{
 const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "this cluster has no completed EtcdBackup to restore. Create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill (restore test) of `backup`. Returns the status to record, which is `started` on success.
+    /// Starts a drill (restore test) of `backup`, and returns the new value of `status.backup.drill`. The caller passes
+    /// the value for a successful start as `started`.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,
@@ -96,8 +97,8 @@ impl Executor<'_> {
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
 
-    /// Whether `backup` is an unfinished scheduled backup of this cluster whose pod may already be running. That pod
-    /// deletes old backups, and could delete the one that a new drill (restore test) is about to restore.
+    /// Whether `backup` is a scheduled backup of this cluster that may be running now. A drill (restore test) waits for
+    /// it, because a scheduled backup prunes old backups and could delete the one being restored.
     fn could_prune_drill_backup(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)

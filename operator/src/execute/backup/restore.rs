@@ -1,8 +1,9 @@
 //! Restores a backup onto the first member's volume, by managing the restore pod and its PVC.
 //!
-//! Invariants: even if a stale cache shows a running cluster as new, its volume is not overwritten. Two checks ensure
-//! this before the restore pod is created. First, the cluster ID on the API server must match the observed one. Second,
-//! an existing PVC is patched with its observed `resourceVersion` as a precondition.
+//! Invariants: a running cluster's volume is not overwritten just because a stale cache shows the cluster as new.
+//! Before creating the restore pod, the operator checks two things with the API server:
+//! - The EtcdCluster still has the observed cluster ID.
+//! - The PVC, if it exists, still has the observed `resourceVersion`. A conditional patch checks this.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -69,7 +70,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Marks member 0's PVC so that the data restored onto it is not used. Fails if the PVC has changed meanwhile.
+    /// Annotates member 0's PVC to mark its restored data as discarded, so that no later restore reuses that data.
+    /// Fails if the PVC has changed since it was observed.
     pub(in crate::execute) async fn discard_restored_data(
         &self,
         uid: &str,

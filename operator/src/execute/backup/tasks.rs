@@ -33,8 +33,8 @@ pub(crate) enum TaskResult {
     Compared(Option<DrillStatus>),
     /// The time and message of a failure to create a backup or the log archiver.
     Failed(Timestamp, String),
-    /// The API server rejected a request. Holds a description of the request and the server's message. This is reported
-    /// for any cluster, whereas `Failed` is shown in `BackedUp`, a condition that only clusters with backups have.
+    /// The API server rejected a request. Holds a description of the request and the server's message. Unlike `Failed`,
+    /// this appears in the status even if the cluster has no backups configured.
     Rejected(String, String),
 }
 
@@ -144,8 +144,8 @@ impl Executor<'_> {
         Ok(None)
     }
 
-    /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Does nothing if this was tried
-    /// recently. Otherwise the patch would be sent in a loop while the cache lags or a webhook rejects it.
+    /// Annotates a pod, which makes the kubelet refresh the pod's mounted configuration. Repeated calls are
+    /// rate-limited, so that a stale cache or a webhook that rejects the patch cannot cause a hot loop.
     async fn trigger_pod_config_refresh(&self, pod: &str, uid: &str) -> kube::Result<()> {
         let (object, change) = (format!("annotation of {pod}"), refresh_config_patch(uid));
         if self.memory.is_already_applied(self.cluster, &object, &change, None) {
@@ -156,8 +156,8 @@ impl Executor<'_> {
         self.namespaced_api::<Pod>().patch(pod, &params, &Patch::Merge(change)).await.map(drop)
     }
 
-    /// Creates an EtcdBackup and records the reason `why` in an annotation. A backup taken before a restore is written
-    /// to the store that the restore reads from. All other backups are written to the cluster's own store.
+    /// Creates an EtcdBackup, with an annotation that records why it was taken. The backup normally goes to the
+    /// cluster's backup store. A backup taken just before a restore goes to the store that is being restored from.
     async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
         let (annotation, value, store) = match why {

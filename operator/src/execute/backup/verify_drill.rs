@@ -55,7 +55,7 @@ impl Executor<'_> {
         };
         info!(
             cluster,
-            backup, result, detail, "compared the data of the drill (restore test) with the backup"
+            backup, result, detail, "the drill (restore test) compared the restored keys with the backup"
         );
         let result = match found {
             DrillHashComparison::Same => Ok(None),
@@ -77,7 +77,7 @@ impl Executor<'_> {
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
                 "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
-                 because EtcdBackup {backup} no longer exists to provide the expected hash"
+                 because the expected hash is unknown: EtcdBackup {backup} was deleted or has no hash"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -98,7 +98,8 @@ impl Executor<'_> {
             }
             Err(refused @ EtcdCallError::Refused { code: Code::OutOfRange, .. }) => {
                 return Ok(DrillHashComparison::Differs(format!(
-                    "backup {backup} does not contain revision {revision}: {refused}"
+                    "backup {backup} does not contain revision {revision}, at which it was \
+                     taken ({refused})"
                 )));
             }
             Err(failed) => return Err(error_chain_to_string(&failed)),

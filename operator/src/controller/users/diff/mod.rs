@@ -1,7 +1,9 @@
 //! Derives etcd's users and roles from a cluster's EtcdUser resources.
 //!
-//! Invariants: changes are computed from etcd's current state, so the operator can resume after a crash. Manually
-//! created users are left alone. Enabling auth does not restrict the client certificate that all applications share.
+//! Invariants:
+//! - Changes are computed from etcd's current state, so the operator can resume after a crash.
+//! - Manually created users are left alone.
+//! - Applications that use the cluster's shared client certificate keep their access when authentication is enabled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,9 +93,9 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
              range. To fix this, set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "Because authentication is enabled, clients of etcd's JSON API need both a \
-        password and the certificate json.crt from the cluster's client Secret. Patroni and \
-        APISIX are such clients";
+    let json = "Note: authentication is enabled. If an application uses etcd's JSON API (as Patroni \
+        and APISIX do), give it both a password and the certificate json.crt from the cluster's \
+        client Secret";
     all.push(json.to_owned());
     all
 }
@@ -187,7 +189,9 @@ impl AuthChanges {
         }
     }
 
-    /// Plans deleting a user, then its role. While the role exists, it marks the user as managed by the operator.
+    /// Plans the deletion of a user and its role. A user that also has other roles is kept.
+    ///
+    /// The role is deleted last, because the operator recognizes its own users by their roles.
     fn remove_user(&mut self, user: &str, found: &AuthState) {
         let role = role_name(user);
         let roles = found.users.get(user);
