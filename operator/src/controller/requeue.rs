@@ -50,21 +50,21 @@ impl ReconcileRound<'_> {
     pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,
-        done: ActionOutcome,
+        outcome: ActionOutcome,
         observed: &Observed,
         electing: bool,
     ) -> NextRoundTiming {
-        let repeated = self.repeats_last_action(&done);
-        if let ActionOutcome::Done(action) = &done {
+        let repeated = self.repeats_last_action(&outcome);
+        if let ActionOutcome::Done(action) = &outcome {
             self.progress.done = Some(action.clone());
         }
         if repeated {
             return NextRoundTiming::In(REPEATED_ACTION_DELAY);
         }
-        if electing && matches!(done, ActionOutcome::Nothing) {
+        if electing && matches!(outcome, ActionOutcome::Nothing) {
             return NextRoundTiming::AfterElection;
         }
-        match self.next_round_with_backoff(plan, &done, observed) {
+        match self.next_round_with_backoff(plan, &outcome, observed) {
             NextRoundTiming::In(pause) if self.progress.status_is_due => {
                 NextRoundTiming::In(pause.min(MIN_STATUS_WRITE_INTERVAL))
             }
@@ -132,7 +132,7 @@ impl ReconcileRound<'_> {
 
     /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is
     /// given at least [`ELECTION_GRACE_PERIOD`] to finish.
-    pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, began: Instant) -> bool {
+    pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, observed_at: Instant) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
             return false;
@@ -140,7 +140,7 @@ impl ReconcileRound<'_> {
         // Never report the first observation without quorum, however long it took: the operator process itself may have
         // been suspended during it.
         let is_first = self.progress.silent_since.is_none();
-        let silent_since = *self.progress.silent_since.get_or_insert(began);
+        let silent_since = *self.progress.silent_since.get_or_insert(observed_at);
         let timeout = ELECTION_GRACE_PERIOD.max(election_timeout(self.desired) * 5 / 2);
         !self.desired.deleting
             && self.desired.size > 0

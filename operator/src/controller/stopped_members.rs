@@ -44,7 +44,7 @@ const MAX_CONCURRENT_STATUS_WRITES: usize = 16;
 /// concurrently, so that a blocked request for one does not delay the others.
 pub(super) async fn report_stopped_members(
     context: Arc<ReconcileContext>,
-    mut changed: UnboundedReceiver<ClusterKey>,
+    mut changed_clusters: UnboundedReceiver<ClusterKey>,
 ) {
     let slots = Semaphore::new(MAX_CONCURRENT_STATUS_WRITES);
     let mut checks = FuturesUnordered::new();
@@ -53,7 +53,7 @@ pub(super) async fn report_stopped_members(
     loop {
         tokio::select! {
             biased;
-            Some(cluster) = changed.recv() => {
+            Some(cluster) = changed_clusters.recv() => {
                 let is_running = running.contains_key(&cluster);
                 running.insert(cluster.clone(), is_running);
                 if !is_running {
@@ -131,18 +131,18 @@ fn should_members_run(
 }
 
 /// Marks stopped members in the cluster's status, and returns `true` if it wrote the status. Reads the pods from the
-/// API server. If that read fails or takes longer than `time_limit`, uses the `cached` pods instead.
+/// API server. If that read fails or takes longer than `time_limit`, uses `cached_pods` instead.
 async fn write_stopped_members_status(
     context: &ReconcileContext,
-    seen: &EtcdCluster,
+    observed_cluster: &EtcdCluster,
     identity: &ClusterIdentity,
-    cached: BTreeMap<u32, PodView>,
+    cached_pods: BTreeMap<u32, PodView>,
     may_report_quorum_loss: bool,
     time_limit: Duration,
 ) -> bool {
     let live = timeout(time_limit, list_live_pods(&context.backend.kube, identity)).await;
-    let pods = live.ok().and_then(Result::ok).unwrap_or(cached);
-    let (before, now) = (seen.status.clone().unwrap_or_default(), context.backend.clock.now());
+    let pods = live.ok().and_then(Result::ok).unwrap_or(cached_pods);
+    let (before, now) = (observed_cluster.status.clone().unwrap_or_default(), context.backend.clock.now());
     let status =
         if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
             report::quorum_lost_status(identity, &before, &pods, now)
@@ -151,15 +151,15 @@ async fn write_stopped_members_status(
         } else {
             return false;
         };
-    let (status, version) = (drop_fields_unknown_to_crd(context, status), seen.resource_version());
-    let written = apply_status_at_version(context, seen, &status, version);
+    let (status, version) = (drop_fields_unknown_to_crd(context, status), observed_cluster.resource_version());
+    let written = apply_status_at_version(context, observed_cluster, &status, version);
     if !matches!(timeout(time_limit, written).await, Ok(Ok(()))) {
         return false;
     }
-    context.memory.record_concurrent_status(seen, status.clone());
+    context.memory.record_concurrent_status(observed_cluster, status.clone());
     let changes = report::transitions(&before, &status);
     // A blocked event must not delay reporting the next change.
-    let announced = events::report_transitions(context, seen, identity, &changes);
+    let announced = events::report_transitions(context, observed_cluster, identity, &changes);
     let _ = timeout(EVENT_PUBLISH_TIMEOUT, announced).await;
     true
 }

@@ -141,7 +141,7 @@ impl ReconcileContext {
     fn backup_context(
         &self,
         watches: &BackupWatches,
-        filled: CachesSynced,
+        caches_synced: CachesSynced,
     ) -> backups::BackupContext {
         backups::BackupContext {
             backend: self.backend.clone(),
@@ -151,7 +151,7 @@ impl ReconcileContext {
             domain: self.options.domain.clone(),
             clusters: self.clusters.clone(),
             stores: self.stores.clone(),
-            filled,
+            filled: caches_synced,
             shard: Arc::clone(&self.shard),
             pods: watches.pod_store.clone(),
             backups: watches.store.clone(),
@@ -256,17 +256,17 @@ async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.
 fn requeue_after_error(
     cluster: &EtcdCluster,
-    failed: &ReconcileFailed,
+    failure: &ReconcileFailed,
     context: &ReconcileContext,
 ) -> Requeue {
-    let (class, (namespace, name)) = (failed.metric_label(), cluster_key(cluster));
+    let (class, (namespace, name)) = (failure.metric_label(), cluster_key(cluster));
     let delay = context.memory.next_backoff_delay(
         cluster,
         class.clone(),
         context.idle_interval(&namespace),
     );
     let delay = delay.max(MIN_RETRY_DELAY);
-    let error = error_chain_to_string(failed);
+    let error = error_chain_to_string(failure);
     if context.options.metrics.record_reconcile_failure(cluster, &class) {
         warn!(namespace, cluster = name, class, error, "reconcile failed, retrying");
     } else {

@@ -129,14 +129,14 @@ const PROBE_USER_NAME: &str = "?";
 
 /// Infers from a failed login whether etcd authentication is enabled. Any unrelated error, such as a timeout, is
 /// returned as `Err`.
-fn infer_auth_enabled(failed: EtcdCallError) -> Result<bool, EtcdCallError> {
-    let EtcdCallError::Refused { message, .. } = &failed else { return Err(failed) };
+fn infer_auth_enabled(login_error: EtcdCallError) -> Result<bool, EtcdCallError> {
+    let EtcdCallError::Refused { message, .. } = &login_error else { return Err(login_error) };
     if message.contains("authentication failed") {
         Ok(true)
     } else if message.contains("authentication is not enabled") {
         Ok(false)
     } else {
-        Err(failed)
+        Err(login_error)
     }
 }
 

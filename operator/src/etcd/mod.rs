@@ -349,9 +349,9 @@ impl MemberClient {
     }
 
     /// Enables a downgrade: every member migrates its database to the storage format of the previous minor release.
-    pub async fn enable_downgrade(&self, to: EtcdVersion) -> Result<(), EtcdCallError> {
-        let to = format!("{}.{}", to.major, to.minor);
-        self.send_downgrade_request(DowngradeOptions::Enable(to)).await
+    pub async fn enable_downgrade(&self, target_version: EtcdVersion) -> Result<(), EtcdCallError> {
+        let target_version = format!("{}.{}", target_version.major, target_version.minor);
+        self.send_downgrade_request(DowngradeOptions::Enable(target_version)).await
     }
 
     pub async fn cancel_downgrade(&self) -> Result<(), EtcdCallError> {

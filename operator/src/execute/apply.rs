@@ -86,13 +86,13 @@ impl Executor<'_> {
         if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
-        let basis = MembershipSource {
+        let membership = MembershipSource {
             is_from_etcd: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
             unowned: &observed.strangers,
             is_latest: OnceCell::new(),
         };
-        if self.apply_drifted_objects(plan, is_draining, live, &basis).await? {
+        if self.apply_drifted_objects(plan, is_draining, live, &membership).await? {
             self.memory.record_objects_in_sync(self.cluster, fingerprint);
         }
         Ok(())
@@ -127,7 +127,7 @@ impl Executor<'_> {
         plan: &Plan,
         is_draining: bool,
         live: &LiveObjects,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
@@ -137,33 +137,33 @@ impl Executor<'_> {
             services::client_service
         };
         for service in [services::peer_service(desired), client_service(desired)] {
-            match self.apply_service(&service, live, basis).await {
+            match self.apply_service(&service, live, membership).await {
                 // Report a rejected Service only after all other objects have been applied.
                 Err(failed) if failed.permanent_rejection().is_some() => refused = Some(failed),
                 declared => as_is &= declared?,
             }
         }
         let budget = resources::pod_disruption_budget(desired, plan.protected_voters);
-        as_is &= self.apply_if_drifted(live.budget.as_ref(), &budget, basis).await?;
-        as_is &= self.apply_network_policy(live, basis).await?;
+        as_is &= self.apply_if_drifted(live.budget.as_ref(), &budget, membership).await?;
+        as_is &= self.apply_network_policy(live, membership).await?;
         if let Some(files) = &plan.config {
             let config = resources::config_map(desired, files);
             let live = live.config_map.as_ref();
             let data = live.and_then(|config| config.data.as_ref());
             // An extra key is also drift: it is the configuration file of a removed member.
             if data == Some(files) {
-                as_is &= self.apply_if_drifted(live, &config, basis).await?;
+                as_is &= self.apply_if_drifted(live, &config, membership).await?;
             } else {
-                self.apply_unless_stale(live, &config, basis).await?;
+                self.apply_unless_stale(live, &config, membership).await?;
                 as_is = false;
             }
         }
         if let Some(replicas) = plan.replicas {
             let deletes_pvcs = desired.retention == RetentionPolicy::Delete;
             if self.is_claim_template_too_small(plan, live) || deletes_pvcs {
-                self.create_missing_pvcs(plan, live, basis).await?;
+                self.create_missing_pvcs(plan, live, membership).await?;
             }
-            as_is &= self.apply_stateful_set(replicas, plan, live, basis).await?;
+            as_is &= self.apply_stateful_set(replicas, plan, live, membership).await?;
         }
         refused.map_or(Ok(as_is), Err)
     }
@@ -172,7 +172,7 @@ impl Executor<'_> {
         &self,
         service: &Value,
         live: &LiveObjects,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
@@ -181,11 +181,11 @@ impl Executor<'_> {
         let rendered = service["metadata"]["annotations"][annotation].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {
             // Drift detection does not see settings that the user removed from the spec, so force an apply.
-            self.apply_unless_stale(Some(live), service, basis).await?;
+            self.apply_unless_stale(Some(live), service, membership).await?;
             return Ok(false);
         }
-        let is_in_sync = self.apply_if_drifted(live, service, basis).await?;
-        match live.filter(|_| is_in_sync && basis.unowned.is_empty()) {
+        let is_in_sync = self.apply_if_drifted(live, service, membership).await?;
+        match live.filter(|_| is_in_sync && membership.unowned.is_empty()) {
             Some(live) => self.remove_manual_additions(live, service).await,
             None => Ok(is_in_sync),
         }
@@ -194,19 +194,19 @@ impl Executor<'_> {
     async fn apply_network_policy(
         &self,
         live: &LiveObjects,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let Some(known) = &live.policy else { return Ok(true) };
         if let Some(options) = &self.desired.network_policy {
             let rendered =
                 network_policy_for_operator(self.desired, options, self.operator_namespace);
-            return self.apply_if_drifted(known.as_ref(), &rendered, basis).await;
+            return self.apply_if_drifted(known.as_ref(), &rendered, membership).await;
         }
         let uid = &self.desired.identity.uid;
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
             return Ok(true);
         };
-        if !self.are_spec_and_config_current(basis).await? {
+        if !self.are_spec_and_config_current(membership).await? {
             return Ok(false);
         }
         let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
@@ -222,8 +222,8 @@ impl Executor<'_> {
     ///
     /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
     /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
-    async fn is_config_current(&self, basis: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
-        if basis.is_from_etcd {
+    async fn is_config_current(&self, membership: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+        if membership.is_from_etcd {
             return Ok(true);
         }
         let ask = || async {
@@ -235,10 +235,10 @@ impl Executor<'_> {
                 config.map_err(|source| new_write_error("read", "ConfigMap", name, source))?;
             // Ignore a ConfigMap left by a deleted cluster of the same name.
             let ours = config.filter(|it| observe::is_owned_by(it, owner));
-            let cached = basis.config.and_then(ResourceExt::resource_version);
+            let cached = membership.config.and_then(ResourceExt::resource_version);
             Ok(ours.and_then(|it| it.resource_version()) == cached)
         };
-        basis.is_latest.get_or_try_init(ask).await.copied()
+        membership.is_latest.get_or_try_init(ask).await.copied()
     }
 
     /// Applies the StatefulSet and returns `true` if no write was needed. If the StatefulSet is being deleted, does
@@ -248,7 +248,7 @@ impl Executor<'_> {
         replicas: u32,
         plan: &Plan,
         live: &LiveObjects,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let set = live.stateful_set.as_ref();
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
@@ -256,7 +256,7 @@ impl Executor<'_> {
         }
         let is_newer = |set: &StatefulSet| stateful_set::rendering_version(set) > RENDERING_VERSION;
         if let Some(set) = set.filter(|set| plan.keeps_template || is_newer(set)) {
-            return self.scale_stateful_set(set, replicas, basis).await;
+            return self.scale_stateful_set(set, replicas, membership).await;
         }
         let size = self.new_volume_size(plan, live);
         let mut rendered = stateful_set::stateful_set(self.desired, replicas, size);
@@ -270,11 +270,11 @@ impl Executor<'_> {
         if set.is_none() && !self.live_spec_matches().await? {
             return Ok(false);
         }
-        let as_is = self.apply_if_drifted(set, &rendered, basis).await?;
+        let as_is = self.apply_if_drifted(set, &rendered, membership).await?;
         if let Some(set) = set.filter(|_| !as_is) {
             self.record_removed_node_selectors(set, &rendered);
         }
-        match set.filter(|_| as_is && basis.unowned.is_empty()) {
+        match set.filter(|_| as_is && membership.unowned.is_empty()) {
             Some(set) => self.remove_manual_additions(set, &rendered).await,
             None => Ok(as_is),
         }
@@ -300,7 +300,7 @@ impl Executor<'_> {
         &self,
         set: &StatefulSet,
         replicas: u32,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
         // Record the last valid spec even while the pod template stays unchanged.
@@ -311,7 +311,7 @@ impl Executor<'_> {
         if live == i32::try_from(replicas).ok() && is_noted {
             return Ok(true);
         }
-        if !self.are_spec_and_config_current(basis).await? {
+        if !self.are_spec_and_config_current(membership).await? {
             return Ok(false);
         }
         let mut change = stateful_set::replicas_patch(set, replicas);
@@ -341,7 +341,7 @@ impl Executor<'_> {
         &self,
         plan: &Plan,
         live: &LiveObjects,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
         // Only members get a PVC. A PVC at any other ordinal would be mistaken for the leftover of a removed member.
@@ -349,7 +349,7 @@ impl Executor<'_> {
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
         let missing: Vec<String> = missing.map(|ordinal| identity.pvc_name(ordinal)).collect();
-        if missing.is_empty() || !self.are_spec_and_config_current(basis).await? {
+        if missing.is_empty() || !self.are_spec_and_config_current(membership).await? {
             return Ok(());
         }
         let class =
@@ -391,10 +391,10 @@ impl Executor<'_> {
         &self,
         live: Option<&K>,
         rendered: &Value,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = &rendered["metadata"]["name"];
-        let mut unowned = basis.unowned.iter();
+        let mut unowned = membership.unowned.iter();
         if unowned.any(|it| it.kind == K::kind(&()) && *name == it.name) {
             return Ok(true);
         }
@@ -407,24 +407,24 @@ impl Executor<'_> {
         if live.is_some_and(is_in_sync) {
             return Ok(true);
         }
-        self.apply_unless_stale(live, rendered, basis).await?;
+        self.apply_unless_stale(live, rendered, membership).await?;
         Ok(false)
     }
 
     async fn are_spec_and_config_current(
         &self,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
-        Ok(self.is_spec_current().await? && self.is_config_current(basis).await?)
+        Ok(self.is_spec_current().await? && self.is_config_current(membership).await?)
     }
 
     async fn apply_unless_stale<K: NamespacedResource>(
         &self,
         live: Option<&K>,
         rendered: &Value,
-        basis: &MembershipSource<'_>,
+        membership: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
-        if self.are_spec_and_config_current(basis).await? {
+        if self.are_spec_and_config_current(membership).await? {
             self.server_side_apply(live, rendered).await?;
         }
         Ok(())

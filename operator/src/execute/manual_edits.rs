@@ -124,9 +124,9 @@ impl Executor<'_> {
         }
     }
 
-    fn record_removed_fields(&self, before: &Value, now: &Value, is_template: bool) {
+    fn record_removed_fields(&self, before: &Value, after: &Value, is_template: bool) {
         let mut gone = Vec::new();
-        collect_removed_paths(before, now, "", &mut gone);
+        collect_removed_paths(before, after, "", &mut gone);
         if is_template && !gone.is_empty() {
             // A cluster has one StatefulSet, changed once per reconcile, so the cell is set at most once.
             let _ = self.taken_out.set(gone);

@@ -31,12 +31,12 @@ impl Executor<'_> {
         &self,
         ordinal: u32,
         seen: ObservedVersion<'_>,
-        why: RestartReason,
+        reason: RestartReason,
         plan: &Plan,
         observed: &Observed,
     ) -> StepResult {
         let serves = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-        if why.can_be_postponed()
+        if reason.can_be_postponed()
             && serves
             && pdb_allows_eviction(plan.protected_voters)
             && let Some(evicted) = self.evict(ordinal, seen).await?

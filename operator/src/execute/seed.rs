@@ -97,21 +97,21 @@ impl Executor<'_> {
         &self,
         ordinal: u32,
         uid: &str,
-        how: SeedDeletion,
+        mode: SeedDeletion,
     ) -> Result<(), WriteFailed> {
         let (pods, name) =
             (self.namespaced_api::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
-        let (object, request) = (format!("deletion of {name}"), json!([uid, how as u8]));
+        let (object, request) = (format!("deletion of {name}"), json!([uid, mode as u8]));
         // Rate-limited to once every few seconds: a stale cache may still show the pod, or the API server may reject
         // each attempt.
         if self.memory.is_already_applied(self.cluster, &object, &request, None) {
             return Ok(());
         }
         self.memory.record_applied(self.cluster, object, &request, None);
-        let grace = if how == SeedDeletion::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
+        let grace = if mode == SeedDeletion::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
         let mut done =
             delete_with_grace_period(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
-        if done.is_ok() && how == SeedDeletion::ForMembers {
+        if done.is_ok() && mode == SeedDeletion::ForMembers {
             let patch = Patch::Merge(json!({"metadata": {"uid": uid, "labels": null}}));
             done = pods.patch(&name, &PatchParams::apply(FIELD_MANAGER), &patch).await.map(drop);
         }

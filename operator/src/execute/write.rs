@@ -157,17 +157,17 @@ impl Executor<'_> {
         verb: &'static str,
         name: String,
         version: &str,
-        answer: kube::Result<Option<K>>,
+        response: kube::Result<Option<K>>,
         description: &'static str,
     ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
-        let has_moved = answer.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
+        let has_moved = response.as_ref().is_err_and(|error| has_status_code(error, &[404, 409]));
         let is_same = |it: &K| it.resource_version().as_deref() == Some(version);
-        let is_unchanged = matches!(&answer, Ok(Some(it)) if is_same(it));
-        if has_moved || answer.is_ok() && !is_unchanged {
+        let is_unchanged = matches!(&response, Ok(Some(it)) if is_same(it));
+        if has_moved || response.is_ok() && !is_unchanged {
             let object = format!("{} {name}", K::kind(&()));
             self.memory.record_stale_resource_version(self.cluster, object, version);
         }
-        match answer {
+        match response {
             Err(_) if has_moved => Ok(Err(DeferReason::Stale(description))),
             Err(source) => Err(new_write_error(verb, &K::kind(&()), name, source)),
             Ok(object) => Ok(Ok(object)),

@@ -152,8 +152,8 @@ impl ClusterObserver<'_> {
     }
 }
 
-fn wrap_read_error(what: String) -> impl FnOnce(kube::Error) -> ExplainFailed {
-    move |source| ExplainFailed::Kubernetes { what, source }
+fn wrap_read_error(description: String) -> impl FnOnce(kube::Error) -> ExplainFailed {
+    move |source| ExplainFailed::Kubernetes { what: description, source }
 }
 
 impl From<ReconcileFailed> for ExplainFailed {

@@ -194,7 +194,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
 fn summarize_external_member(
     desired: &Desired,
     observed: &Observed,
-    gate: &Gate,
+    quorum_gate: &Gate,
     member: &Member,
 ) -> MemberSummary {
     MemberSummary {
@@ -206,7 +206,7 @@ fn summarize_external_member(
             None => format!("unknown: {}", observed.external_unresponsive_reason(member)),
         },
         has_query_failed: None,
-        healthy: (!member.learner).then(|| gate.is_healthy(member.id)),
+        healthy: (!member.learner).then(|| quorum_gate.is_healthy(member.id)),
         pod: format!("none, because this is an external member at {}", member.client_urls.join(", ")),
         volume: "not managed by this operator".to_owned(),
         tls: None,

@@ -148,16 +148,16 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Returns a user's `Ready` condition. `is_taken` means that etcd has a user of that name that the operator did not
+    /// Returns a user's `Ready` condition. `is_name_taken` means etcd has a user of that name that the operator did not
     /// create.
     fn user_condition(
         &self,
         user: &EtcdUser,
-        is_taken: bool,
+        is_name_taken: bool,
         observed: &Observed,
     ) -> UserCondition {
         let name = user.name_any();
-        if is_taken {
+        if is_name_taken {
             let why = format!(
                 "etcd already has a user {name} that the operator did not create. Give this \
                  EtcdUser another name, or delete the existing user with \
@@ -252,10 +252,10 @@ impl ReconcileRound<'_> {
     async fn is_cache_current(
         &self,
         users: &[Arc<EtcdUser>],
-        target: &BTreeMap<String, Permissions>,
-        found: &AuthState,
+        desired_users: &BTreeMap<String, Permissions>,
+        etcd_state: &AuthState,
     ) -> Result<bool, ReconcileFailed> {
-        for name in diff::users_to_remove(target, found) {
+        for name in diff::users_to_remove(desired_users, etcd_state) {
             if self.read_live_user(name).await?.is_some() {
                 return Ok(false);
             }
@@ -263,8 +263,8 @@ impl ReconcileRound<'_> {
         let version = |it: &EtcdUser| (it.uid(), it.metadata.generation);
         for user in users.iter().filter(|it| it.spec.refused.is_empty()) {
             let name = user.name_any();
-            let Some(desired) = target.get(&name) else { continue };
-            let is_applied = found.enabled && found.roles.get(&name) == Some(desired);
+            let Some(desired) = desired_users.get(&name) else { continue };
+            let is_applied = etcd_state.enabled && etcd_state.roles.get(&name) == Some(desired);
             if !is_applied
                 && self.read_live_user(&name).await?.as_ref().map(version) != Some(version(user))
             {
@@ -319,28 +319,28 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
 /// Reads from etcd the users and roles that concern the operator: `root`, `client`, the desired users, and the users
 /// that the operator created.
 ///
-/// `inherited` lists the users that came from an existing cluster through `spec.bootstrap.join`. Those that are not
+/// `inherited_users` came from an existing cluster through `spec.bootstrap.join`. Those that are not
 /// desired are omitted, so that the operator does not delete them.
 async fn read_auth_state(
     member: &MemberClient,
-    target: &BTreeMap<String, Permissions>,
-    inherited: &[String],
+    desired_users: &BTreeMap<String, Permissions>,
+    inherited_users: &[String],
 ) -> Result<AuthState, EtcdCallError> {
     let mut found = AuthState { enabled: member.is_auth_enabled().await?, ..AuthState::default() };
-    if !found.enabled && target.is_empty() {
+    if !found.enabled && desired_users.is_empty() {
         // With auth disabled, leftover users and roles have no effect.
         return Ok(found);
     }
     for role in member.list_roles().await? {
         if let Some(user) = diff::user_of_role(&role)
-            && (target.contains_key(user) || !inherited.iter().any(|it| it == user))
+            && (desired_users.contains_key(user) || !inherited_users.iter().any(|it| it == user))
         {
             let permissions = member.role_permissions(&role).await?;
             found.roles.insert(user.to_owned(), permissions);
         }
     }
     for user in member.list_users().await? {
-        if diff::needs_role_lookup(&user, target, &found) {
+        if diff::needs_role_lookup(&user, desired_users, &found) {
             let roles = member.user_roles(&user).await?;
             found.users.insert(user, roles);
         }

@@ -202,21 +202,21 @@ impl<'a> WatchBuilder<'a> {
         Self { client, options, queue, streams: Vec::new() }
     }
 
-    fn events<K>(&self, config: watcher::Config, need: CacheRequirement) -> WatchEvents<K>
+    fn events<K>(&self, config: watcher::Config, requirement: CacheRequirement) -> WatchEvents<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
         K: Clone + DeserializeOwned + Debug + Send + 'static,
     {
         let api = api_for_watched_namespace(self.client, self.options);
-        watch_events(api, config, need, &self.options.metrics)
+        watch_events(api, config, requirement, &self.options.metrics)
     }
 
     /// Watches one of the operator's own kinds. There is no label selector, because users create these objects.
     fn custom_resource_events<K: NamespacedResource + Send + 'static>(
         &self,
-        need: CacheRequirement,
+        requirement: CacheRequirement,
     ) -> WatchEvents<K> {
-        let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), need);
+        let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), requirement);
         let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
@@ -321,10 +321,10 @@ impl<'a> WatchBuilder<'a> {
 
     fn cache_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: CacheRequirement,
+        requirement: CacheRequirement,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
-        self.watch_managed_kind(need, |_| (), move |event| writer.apply_watcher_event(event), drop);
+        self.watch_managed_kind(requirement, |_| (), move |event| writer.apply_watcher_event(event), drop);
         store
     }
 
@@ -332,21 +332,21 @@ impl<'a> WatchBuilder<'a> {
     /// then each affected cluster to `on_change`.
     fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
-        need: CacheRequirement,
+        requirement: CacheRequirement,
         trim: fn(&mut K),
         mut update_cache: impl FnMut(&Event<CompressedObject<K>>) + Send + 'static,
         on_change: impl Fn(ClusterKey) + Send + 'static,
     ) {
-        let (packer, mut triggers) =
+        let (compressor, mut triggers) =
             (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
         let config =
             paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
-        let events = self.events::<K>(config, need).map(move |event| {
+        let events = self.events::<K>(config, requirement).map(move |event| {
             let event = event.modify(|object| {
                 object.managed_fields_mut().clear();
                 trim(object);
             });
-            update_cache(&compress_watch_event(&packer, &event));
+            update_cache(&compress_watch_event(&compressor, &event));
             triggers.on_event(&event, owning_cluster).into_iter().for_each(&on_change);
         });
         self.streams.push(events.boxed());
@@ -362,14 +362,14 @@ fn find_drill_cluster(cluster: &EtcdCluster, cached: &Store<EtcdCluster>) -> Opt
 }
 
 fn compress_watch_event<K: NamespacedResource>(
-    packer: &ObjectCompressor,
+    compressor: &ObjectCompressor,
     event: &Event<K>,
 ) -> Event<CompressedObject<K>> {
     match event {
-        Event::Apply(object) => Event::Apply(packer.pack(object)),
-        Event::Delete(object) => Event::Delete(packer.pack(object)),
+        Event::Apply(object) => Event::Apply(compressor.pack(object)),
+        Event::Delete(object) => Event::Delete(compressor.pack(object)),
         Event::Init => Event::Init,
-        Event::InitApply(object) => Event::InitApply(packer.pack(object)),
+        Event::InitApply(object) => Event::InitApply(compressor.pack(object)),
         Event::InitDone => Event::InitDone,
     }
 }

@@ -66,14 +66,14 @@ impl SecretVersions {
     }
 }
 
-fn record_version(all: &mut VersionsByCluster, secret: &PartialObjectMeta<Secret>, exists: bool) {
+fn record_version(by_cluster: &mut VersionsByCluster, secret: &PartialObjectMeta<Secret>, exists: bool) {
     let Some(cluster) = owning_cluster(secret) else { return };
     let (mut versions, name) =
-        (all.remove(&cluster).unwrap_or_default(), hash(&secret.metadata.name));
+        (by_cluster.remove(&cluster).unwrap_or_default(), hash(&secret.metadata.name));
     versions.remove(&name);
     versions.extend(exists.then(|| (name, hash(&secret.metadata.resource_version))));
     if !versions.is_empty() {
-        all.insert(cluster, versions);
+        by_cluster.insert(cluster, versions);
     }
 }
 

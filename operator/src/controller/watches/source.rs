@@ -46,13 +46,13 @@ pub(super) enum CacheRequirement {
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: CacheRequirement,
+    requirement: CacheRequirement,
     metrics: &Metrics,
 ) -> WatchEvents<K>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    watch_events_and_errors(api, config, need, metrics)
+    watch_events_and_errors(api, config, requirement, metrics)
         .filter_map(|event| ready(event.ok()))
         .boxed()
 }
@@ -61,27 +61,27 @@ where
 pub(super) fn watch_events_and_errors<K>(
     api: Api<K>,
     config: watcher::Config,
-    need: CacheRequirement,
+    requirement: CacheRequirement,
     metrics: &Metrics,
 ) -> BoxStream<'static, watcher::Result<Event<K>>>
 where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let (sync, mut is_logged) = (metrics.register_watch_cache(K::plural(&()).into_owned()), false);
-    let mut is_excused = need == CacheRequirement::Shortcut;
+    let mut is_excused = requirement == CacheRequirement::Shortcut;
     sync.set_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
     let events = events.inspect(move |event| match event {
         Ok(Event::Init) => sync.set_pending(!is_excused),
         Ok(Event::InitDone) => {
             sync.set_pending(false);
-            (is_excused, is_logged) = (need == CacheRequirement::Shortcut, false);
+            (is_excused, is_logged) = (requirement == CacheRequirement::Shortcut, false);
         }
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
             let is_unavailable = matches!(status_code(failed), Some(403 | 404));
-            is_excused = need == CacheRequirement::Shortcut
-                || need == CacheRequirement::Optional && is_unavailable;
+            is_excused = requirement == CacheRequirement::Shortcut
+                || requirement == CacheRequirement::Optional && is_unavailable;
             sync.set_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
@@ -95,7 +95,7 @@ where
         Err(error) => debug!(%error, "watch failed, retrying"),
     });
     let pace = move |event: watcher::Result<Event<K>>| {
-        let is_denied = need != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
+        let is_denied = requirement != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
         let pause = is_denied.then(|| sleep(DENIED_WATCH_RETRY_DELAY));
         let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
         stream::once(ready(event)).chain(pause)

@@ -158,9 +158,9 @@ impl Executor<'_> {
 
     /// Creates an EtcdBackup, with an annotation that records why it was taken. The backup normally goes to the
     /// cluster's backup store. A backup taken just before a restore goes to the store that is being restored from.
-    async fn create_backup(&self, name: &str, why: &BackupReason) -> kube::Result<()> {
+    async fn create_backup(&self, name: &str, reason: &BackupReason) -> kube::Result<()> {
         let cluster = &self.desired.identity.name;
-        let (annotation, value, store) = match why {
+        let (annotation, value, store) = match reason {
             BackupReason::Schedule(time) | BackupReason::Log(time) => {
                 (SCHEDULED_ANNOTATION, time.to_string(), None)
             }

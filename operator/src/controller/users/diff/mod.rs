@@ -105,61 +105,61 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
 pub fn needs_role_lookup(
     user: &str,
     desired: &BTreeMap<String, Permissions>,
-    found: &AuthState,
+    current: &AuthState,
 ) -> bool {
     [ROOT_USER, SHARED_CLIENT_USER_NAME].contains(&user)
         || desired.contains_key(user)
-        || found.roles.contains_key(user)
+        || current.roles.contains_key(user)
 }
 
 /// Returns the users that the operator created for EtcdUsers that are no longer desired.
 pub(super) fn users_to_remove<'a>(
     desired: &'a BTreeMap<String, Permissions>,
-    found: &'a AuthState,
+    current: &'a AuthState,
 ) -> impl Iterator<Item = &'a String> {
-    let users = found.roles.keys();
+    let users = current.roles.keys();
     users.filter(|user| !desired.contains_key(*user) && *user != SHARED_CLIENT_USER_NAME)
 }
 
-/// Computes the changes that turn the `found` users and roles into the `desired` ones.
+/// Computes the changes that turn the `current` users and roles into the `desired` ones.
 #[must_use]
 pub fn plan_auth_changes(
     desired: &BTreeMap<String, Permissions>,
-    found: &AuthState,
+    current: &AuthState,
 ) -> AuthChanges {
     let mut next = AuthChanges::default();
-    for user in users_to_remove(desired, found) {
-        next.remove_user(user, found);
+    for user in users_to_remove(desired, current) {
+        next.remove_user(user, current);
     }
-    if !found.enabled && !desired.is_empty() {
+    if !current.enabled && !desired.is_empty() {
         let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
-        let had = found.roles.get(SHARED_CLIENT_USER_NAME).filter(|had| !had.is_empty());
-        next.ensure_user(SHARED_CLIENT_USER_NAME, &had.cloned().unwrap_or_else(everything), found);
+        let had = current.roles.get(SHARED_CLIENT_USER_NAME).filter(|had| !had.is_empty());
+        next.ensure_user(SHARED_CLIENT_USER_NAME, &had.cloned().unwrap_or_else(everything), current);
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }
     for (user, permissions) in desired {
-        next.ensure_user(user, permissions, found);
+        next.ensure_user(user, permissions, current);
     }
-    if !found.enabled && !desired.is_empty() {
-        next.grant_role(ROOT_USER, ROOT_USER.to_owned(), found);
+    if !current.enabled && !desired.is_empty() {
+        next.grant_role(ROOT_USER, ROOT_USER.to_owned(), current);
         next.changes.push(AccessChange::Enable);
     }
     next
 }
 
 #[must_use]
-pub fn is_auth_enabled_by_operator(found: &AuthState) -> bool {
-    found.enabled && found.roles.contains_key(SHARED_CLIENT_USER_NAME)
+pub fn is_auth_enabled_by_operator(current: &AuthState) -> bool {
+    current.enabled && current.roles.contains_key(SHARED_CLIENT_USER_NAME)
 }
 
 impl AuthChanges {
-    fn ensure_user(&mut self, user: &str, permissions: &Permissions, found: &AuthState) {
-        let (role, has) = (role_name(user), found.roles.get(user));
+    fn ensure_user(&mut self, user: &str, permissions: &Permissions, current: &AuthState) {
+        let (role, has) = (role_name(user), current.roles.get(user));
         // After a crash, the role may exist without having been granted to its user.
         let is_ours =
             |roles: &BTreeSet<String>| roles.contains(&role) || roles.is_empty() && has.is_some();
-        if !found.users.get(user).is_none_or(is_ours) {
+        if !current.users.get(user).is_none_or(is_ours) {
             self.taken.insert(user.to_owned());
             return;
         }
@@ -175,11 +175,11 @@ impl AuthChanges {
         for (keys, access) in permissions.iter().filter(differs) {
             self.changes.push(AccessChange::Grant(role.clone(), keys.clone(), *access));
         }
-        self.grant_role(user, role, found);
+        self.grant_role(user, role, current);
     }
 
-    fn grant_role(&mut self, user: &str, role: String, found: &AuthState) {
-        let roles = found.users.get(user);
+    fn grant_role(&mut self, user: &str, role: String, current: &AuthState) {
+        let roles = current.users.get(user);
         if roles.is_none() {
             self.changes.push(AccessChange::AddUser(user.to_owned()));
         }
@@ -192,9 +192,9 @@ impl AuthChanges {
     /// Plans the deletion of a user and its role. A user that also has other roles is kept.
     ///
     /// The role is deleted last, because the operator recognizes its own users by their roles.
-    fn remove_user(&mut self, user: &str, found: &AuthState) {
+    fn remove_user(&mut self, user: &str, current: &AuthState) {
         let role = role_name(user);
-        let roles = found.users.get(user);
+        let roles = current.users.get(user);
         if roles.is_some_and(|roles| roles.iter().all(|it| *it == role)) {
             self.changes.push(AccessChange::DeleteUser(user.to_owned()));
         }
