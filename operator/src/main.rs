@@ -284,10 +284,10 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     fetch_operator_image(kube, &namespace, &name).await
 }
 
-/// Returns the namespace of the operator's pod. `mounted` is the content of [`NAMESPACE_FILE`], and is empty if no
+/// Returns the namespace of the operator's pod. `mounted_namespace` is the content of [`NAMESPACE_FILE`], and is empty if no
 /// ServiceAccount is mounted. In that case, returns `lease_namespace` as the best guess.
-fn pod_namespace(mounted: &str, lease_namespace: Option<String>) -> Option<String> {
-    Some(mounted.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
+fn pod_namespace(mounted_namespace: &str, lease_namespace: Option<String>) -> Option<String> {
+    Some(mounted_namespace.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }
 
 #[tokio::main(flavor = "current_thread")]

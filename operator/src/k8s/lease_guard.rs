@@ -22,8 +22,8 @@ impl LeaseGuard {
         Self(None)
     }
 
-    pub(crate) fn from_deadline(end: watch::Receiver<Instant>) -> Self {
-        Self(Some(end))
+    pub(crate) fn from_deadline(lease_expiry: watch::Receiver<Instant>) -> Self {
+        Self(Some(lease_expiry))
     }
 
     pub(crate) fn ensure_lease_held(&self) -> Result<(), NotLeading> {

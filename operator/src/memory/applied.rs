@@ -60,35 +60,35 @@ fn free_map_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl ReconcileMemory {
-    /// Whether a mutating webhook is known to add the unexpected fields in `part`. If so, it would undo their removal.
-    /// `object` names a Kubernetes object as `KIND NAME`, and `part` is that object's pod spec or port list.
+    /// Whether a mutating webhook is known to add the unexpected fields in `pod_spec_or_ports`. If so, it would undo their removal.
+    /// `object` names a Kubernetes object as `KIND NAME`, and `pod_spec_or_ports` is that object's pod spec or port list.
     #[must_use]
-    pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, part: &Value) -> bool {
+    pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, pod_spec_or_ports: &Value) -> bool {
         self.with_cluster_memory(cluster, |state| {
-            state.applied.webhook_additions.get(object) == Some(&content_hash(part))
+            state.applied.webhook_additions.get(object) == Some(&content_hash(pod_spec_or_ports))
         })
     }
 
-    /// Records that a mutating webhook re-added fields that the operator removed from `part`, a pod spec or port list.
-    pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, part: &Value) {
+    /// Records that a mutating webhook re-added fields that the operator removed from `pod_spec_or_ports`, a pod spec or port list.
+    pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, pod_spec_or_ports: &Value) {
         self.with_cluster_memory(cluster, |state| {
-            state.applied.webhook_additions.insert(object, content_hash(part))
+            state.applied.webhook_additions.insert(object, content_hash(pod_spec_or_ports))
         });
     }
 
-    /// Whether this write is a repeat: `desired` was just applied, and the cached `resourceVersion` is still `seen`.
+    /// Whether this write is a repeat: `desired` was just applied, and the cached `resourceVersion` is still `cached_version`.
     #[must_use]
     pub fn is_already_applied(
         &self,
         cluster: &EtcdCluster,
         object: &str,
         desired: &Value,
-        seen: Option<&str>,
+        cached_version: Option<&str>,
     ) -> bool {
         self.with_cluster_memory(cluster, |state| {
             let applied = state.applied.objects.get(object);
             applied
-                .is_some_and(|it| it.seen.as_deref() == seen && it.content == content_hash(desired))
+                .is_some_and(|it| it.seen.as_deref() == cached_version && it.content == content_hash(desired))
         })
     }
 
@@ -98,15 +98,15 @@ impl ReconcileMemory {
         self.with_cluster_memory(cluster, |state| state.applied.objects.contains_key(object))
     }
 
-    /// Records that `desired` was applied to `object` while the cache showed the `resourceVersion` `seen`.
+    /// Records that `desired` was applied to `object` while the cache showed the `resourceVersion` `cached_version`.
     pub fn record_applied(
         &self,
         cluster: &EtcdCluster,
         object: String,
         desired: &Value,
-        seen: Option<String>,
+        cached_version: Option<String>,
     ) {
-        let applied = AppliedObject { content: content_hash(desired), seen, at: Instant::now() };
+        let applied = AppliedObject { content: content_hash(desired), seen: cached_version, at: Instant::now() };
         self.with_cluster_memory(cluster, |state| state.applied.objects.insert(object, applied));
     }
 

@@ -22,15 +22,15 @@ pub(super) struct BackoffState {
 }
 
 impl ReconcileMemory {
-    /// Returns the delay before the next reconcile of a cluster that is waiting for `what`. `max_delay` caps the delay.
+    /// Returns the delay before the next reconcile of a cluster that is waiting for `wait_reason`, up to `max_delay`.
     #[must_use]
     pub fn next_backoff_delay(
         &self,
         cluster: &EtcdCluster,
-        what: String,
+        wait_reason: String,
         max_delay: Duration,
     ) -> Duration {
-        let what = format!("{what} {}", cluster.metadata.generation.unwrap_or_default());
+        let what = format!("{wait_reason} {}", cluster.metadata.generation.unwrap_or_default());
         let now = Instant::now();
         let waited = self.with_cluster_memory(cluster, |state| {
             let known = state.wait.take().filter(|wait| wait.what == what);

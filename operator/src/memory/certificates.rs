@@ -59,23 +59,23 @@ impl ReconcileMemory {
         });
     }
 
-    /// Caches the result of reconciling the certificates. `validity` is their remaining lifetime. The entry expires
-    /// early if work remains (`settled` is false), or if the certificates have expired, which blocks all clients.
+    /// Caches the result of reconciling the certificates. `remaining_validity` is their remaining lifetime. The entry expires
+    /// early if work remains (`is_up_to_date` is false), or if the certificates have expired, which blocks all clients.
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,
         fingerprint: u64,
-        settled: bool,
-        validity: Duration,
+        is_up_to_date: bool,
+        remaining_validity: Duration,
         certificates: &Certificates,
     ) {
-        let settled = settled && !validity.is_zero();
-        let time = match (settled, certificates.is_awaited) {
+        let is_up_to_date = is_up_to_date && !remaining_validity.is_zero();
+        let time = match (is_up_to_date, certificates.is_awaited) {
             (true, _) => STABLE_CERTS_RECHECK_INTERVAL,
             (false, false) => ROTATION_RECHECK_INTERVAL,
             (false, true) => SIGNING_POLL_INTERVAL,
         };
-        let time = if settled { time.min(validity) } else { time };
+        let time = if is_up_to_date { time.min(remaining_validity) } else { time };
         let (seen, certificates) = (Instant::now(), certificates.clone());
         let cached = CachedCertificates { fingerprint, until: seen + time, seen, certificates };
         self.with_cluster_memory(cluster, |state| state.certificates = Some(cached));

@@ -171,26 +171,26 @@ impl ReconcileMemory {
     pub(crate) fn track_user_edit_during_rollout(
         &self,
         cluster: &EtcdCluster,
-        is_outdated: bool,
+        has_outdated_pods: bool,
         is_edited: bool,
     ) -> bool {
         self.with_cluster_memory(cluster, |state| {
-            state.is_rollout_edited = is_outdated && (state.is_rollout_edited || is_edited);
+            state.is_rollout_edited = has_outdated_pods && (state.is_rollout_edited || is_edited);
             state.is_rollout_edited
         })
     }
 
-    /// Takes a rollout slot for the cluster's `outdated` pods. Returns the reason to wait, or `None` to proceed. A
-    /// rollout caused by a user's edit (`edited`) never waits.
+    /// Takes a rollout slot for the cluster's `outdated_pod_count` pods. Returns the reason to wait, or `None` to proceed. A
+    /// rollout caused by a user's edit (`is_edited`) never waits.
     #[must_use]
     pub fn request_rollout_slot(
         &self,
         cluster: &EtcdCluster,
-        outdated: usize,
-        edited: bool,
+        outdated_pod_count: usize,
+        is_edited: bool,
     ) -> Option<String> {
         let key = cluster_key(cluster);
-        if self.track_user_edit_during_rollout(cluster, outdated > 0, edited) {
+        if self.track_user_edit_during_rollout(cluster, outdated_pod_count > 0, is_edited) {
             self.rollout.release(&key);
             return None;
         }

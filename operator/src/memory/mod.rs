@@ -69,14 +69,14 @@ struct ClusterMemory {
 }
 
 impl ReconcileMemory {
-    /// Starts with no state. A cluster's state is dropped once the cluster leaves the cache `alive`.
+    /// Starts with no state. A cluster's state is dropped once the cluster leaves the cache `cluster_cache`.
     #[must_use]
-    pub fn new(alive: Store<EtcdCluster>) -> Self {
-        Self::with_rollout(alive, FleetRollout::default())
+    pub fn new(cluster_cache: Store<EtcdCluster>) -> Self {
+        Self::with_rollout(cluster_cache, FleetRollout::default())
     }
 
-    pub(crate) fn with_rollout(alive: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
-        Self { alive, clusters: Mutex::default(), rollout, supports_sleep_hooks: OnceCell::new() }
+    pub(crate) fn with_rollout(cluster_cache: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
+        Self { alive: cluster_cache, clusters: Mutex::default(), rollout, supports_sleep_hooks: OnceCell::new() }
     }
 
     /// Drops the state of a cluster that was deleted or has moved to another shard.

@@ -176,8 +176,8 @@ fn quota_used_ratio(desired: &Desired, observed: &Observed) -> Option<f64> {
     Some(largest as f64 / desired.options.effective_quota_bytes() as f64)
 }
 
-fn is_condition_true(status: &EtcdClusterStatus, kind: &str) -> Option<bool> {
-    status.conditions.iter().find(|it| it.type_ == kind).map(|it| it.status == "True")
+fn is_condition_true(status: &EtcdClusterStatus, condition_type: &str) -> Option<bool> {
+    status.conditions.iter().find(|it| it.type_ == condition_type).map(|it| it.status == "True")
 }
 
 /// Returns how many more voters can fail before quorum is lost. Negative if it is already lost.

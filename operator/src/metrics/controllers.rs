@@ -29,8 +29,8 @@ pub(crate) struct QueueGauges {
 }
 
 impl QueueGauges {
-    pub(crate) fn set_backlog(&self, depth: usize, oldest: Option<Instant>) {
-        *lock(&self.backlog) = (depth, oldest);
+    pub(crate) fn set_backlog(&self, depth: usize, oldest_queued_at: Option<Instant>) {
+        *lock(&self.backlog) = (depth, oldest_queued_at);
     }
 
     /// Records whether `cluster` is waiting for an operator shard to manage it. Returns `true` if this is a change.

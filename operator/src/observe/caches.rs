@@ -189,16 +189,16 @@ impl ObjectCaches {
     }
 
     /// Returns the cluster's cached objects. If the user has approved adopting the PVCs of a deleted cluster,
-    /// `adopt_uid` is that cluster's UID, and the result includes those PVCs.
+    /// `deleted_cluster_uid` is that cluster's UID, and the result includes those PVCs.
     fn live_objects(
         &self,
         claims: &ClaimIndex,
         identity: &ClusterIdentity,
-        adopt_uid: Option<&String>,
+        deleted_cluster_uid: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get_cached_clone(&self.stateful_sets, &identity.name, namespace);
-        let volumes = Self::claim_template_name(claims, identity, stateful_set.as_ref(), adopt_uid);
+        let volumes = Self::claim_template_name(claims, identity, stateful_set.as_ref(), deleted_cluster_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE).filter_map(|o| {
             Some((o, get_cached_clone(&self.claims, &named.pvc_name(o), namespace)?))
@@ -223,12 +223,12 @@ impl ObjectCaches {
 
     /// Returns the name of the volume claim template. Takes it from `set` if the cluster owns that StatefulSet.
     /// Otherwise derives it from the cluster's PVCs. If there are none, derives it from the PVCs that are being adopted
-    /// from a deleted cluster, whose UID is `adopt_uid`.
+    /// from a deleted cluster, whose UID is `deleted_cluster_uid`.
     fn claim_template_name(
         claims: &ClaimIndex,
         identity: &ClusterIdentity,
         set: Option<&StatefulSet>,
-        adopt_uid: Option<&String>,
+        deleted_cluster_uid: Option<&String>,
     ) -> Option<String> {
         match set.filter(|set| views::is_owned_by_cluster(*set, identity)) {
             Some(set) => {
@@ -237,7 +237,7 @@ impl ObjectCaches {
             }
             None => {
                 let of = |uid| claim_prefix_for_uid(claims, identity, uid);
-                of(&identity.uid).or_else(|| of(adopt_uid?.trim()))
+                of(&identity.uid).or_else(|| of(deleted_cluster_uid?.trim()))
             }
         }
     }

@@ -65,11 +65,11 @@ struct PooledConnection {
 }
 
 impl ConnectionPool {
-    /// Returns a handle to the same pool with one cluster's TLS settings. `may_be_plain` allows falling back to
+    /// Returns a handle to the same pool with one cluster's TLS settings. `allows_plaintext` allows falling back to
     /// plaintext.
     #[must_use]
-    pub fn with_tls(&self, tls: Option<TlsClient>, may_be_plain: bool) -> Self {
-        Self { tls, may_be_plain, ..self.clone() }
+    pub fn with_tls(&self, tls: Option<TlsClient>, allows_plaintext: bool) -> Self {
+        Self { tls, may_be_plain: allows_plaintext, ..self.clone() }
     }
 
     /// Returns a handle to the same pool with the credentials of `cluster`.
@@ -309,13 +309,13 @@ impl ConnectionPool {
         (open.address == address).then(|| open.client.clone())
     }
 
-    fn insert_connection(&self, uid: String, open: PooledConnection) {
+    fn insert_connection(&self, key: String, connection: PooledConnection) {
         let mut connections = self.lock();
-        connections.insert(uid, open);
+        connections.insert(key, connection);
         if connections.len() > MAX_POOLED_CONNECTIONS {
-            let unused = connections.iter().min_by_key(|(_, open)| open.used);
-            let unused = unused.map(|(uid, _)| uid.clone());
-            unused.and_then(|uid| connections.remove(&uid));
+            let unused = connections.iter().min_by_key(|(_, connection)| connection.used);
+            let unused = unused.map(|(key, _)| key.clone());
+            unused.and_then(|key| connections.remove(&key));
         }
     }
 
@@ -333,8 +333,8 @@ impl ConnectionPool {
     }
 }
 
-async fn with_connect_timeout<T>(dialled: impl Future<Output = T>) -> Result<T, String> {
-    let result = timeout(CONNECT_TIMEOUT, dialled).await;
+async fn with_connect_timeout<T>(connecting: impl Future<Output = T>) -> Result<T, String> {
+    let result = timeout(CONNECT_TIMEOUT, connecting).await;
     result.map_err(|_| format!("connection timed out after {CONNECT_TIMEOUT:?}"))
 }
 

@@ -92,25 +92,25 @@ impl LatestBackupTracker {
         pods.iter().flatten().any(|pod| is_agent_running(pod))
     }
 
-    /// Returns when the log archiver requested a full backup. This is the time `reported`, or the time when the
+    /// Returns when the log archiver requested a full backup. This is the time `node_time`, or the time when the
     /// operator first saw the request if that is earlier.
     ///
-    /// `reported` comes from the node's clock, which may be ahead. A backup taken for the request would then look older
+    /// `node_time` comes from the node's clock, which may be ahead. A backup taken for the request would then look older
     /// than the request. The request would seem unanswered, and be served again once that backup is pruned.
     pub(super) fn clamp_backup_request_time(
         &self,
         identity: &ClusterIdentity,
-        reported: Option<Timestamp>,
+        node_time: Option<Timestamp>,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let key = (identity.namespace.clone(), identity.name.clone());
         let requests = &mut self.lock().requests;
-        let earlier = requests.remove(&key).filter(|(it, _)| Some(*it) == reported);
-        let reported = reported?;
+        let earlier = requests.remove(&key).filter(|(it, _)| Some(*it) == node_time);
+        let node_time = node_time?;
         // Kubernetes timestamps, with which the result is compared, have whole seconds.
         let now = Timestamp::from_second(now.as_second()).unwrap_or(now);
-        let corrected = earlier.map_or(reported.min(now), |(_, corrected)| corrected);
-        requests.insert(key, (reported, corrected));
+        let corrected = earlier.map_or(node_time.min(now), |(_, corrected)| corrected);
+        requests.insert(key, (node_time, corrected));
         Some(corrected)
     }
 

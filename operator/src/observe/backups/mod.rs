@@ -104,18 +104,18 @@ fn backup_blocking_upgrade(
     awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
-/// Returns the name of the backup that must complete before the cluster moves to etcd version `to`. Returns `None` once
+/// Returns the name of the backup that must complete before the cluster moves to etcd version `target`. Returns `None` once
 /// that backup has completed. A backup made for an earlier move to the same version is not reused, because it lacks the
 /// writes made since.
 fn awaited_backup_for_version(
     identity: &ClusterIdentity,
-    to: EtcdVersion,
+    target: EtcdVersion,
     latest: &LatestBackup,
 ) -> Option<String> {
     let (ClusterIdentity { name, uid, .. }, made) = (identity, &latest.upgrades);
     // Include part of the UID, because an earlier cluster with this name may have left backups.
     let id = uid.get(..4).unwrap_or(uid);
-    let first = format!("{name}-to-{}-{}-{id}", to.major, to.minor);
+    let first = format!("{name}-to-{}-{}-{id}", target.major, target.minor);
     let own = made.iter().filter(|(name, _)| name.split('-').any(|part| part == id));
     match own.max_by_key(|(_, it)| it.created) {
         Some((name, it)) if name.starts_with(&first) => (!it.is_complete).then(|| name.clone()),

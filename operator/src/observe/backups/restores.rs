@@ -173,68 +173,68 @@ struct ParsedRestoreAnnotation<'a> {
     outage: Option<Timestamp>,
 }
 
-/// Parses `value`, the `restore` annotation. Returns `None` if it names an etcd cluster ID other than `cluster`. This
+/// Parses `value`, the `restore` annotation. Returns `None` if it names an etcd cluster ID other than `cluster_id`. This
 /// is also the case once the requested restore has completed, because a restore changes the cluster ID.
 fn parse_restore_annotation<'a>(
     value: &'a str,
-    cluster: &str,
+    cluster_id: &str,
 ) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
     let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
     let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
     let time = |text: &str| text.strip_prefix(OUTAGE_TIME_PREFIX)?.parse::<Timestamp>().ok();
     match parts.as_slice() {
-        [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster => None,
-        [id, backup] if *id == cluster && !backup.is_empty() => {
+        [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster_id => None,
+        [id, backup] if *id == cluster_id && !backup.is_empty() => {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: false, outage: None }))
         }
-        [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster && !backup.is_empty() => {
+        [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster_id && !backup.is_empty() => {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: None }))
         }
         [id, backup, SKIP_BACKUP_SUFFIX, outage]
-            if *id == cluster && !backup.is_empty() && time(outage).is_some() =>
+            if *id == cluster_id && !backup.is_empty() && time(outage).is_some() =>
         {
             Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
-             EtcdBackup in place, write {cluster}/NAME. For point-in-time recovery, give a \
-             revision or a time, as in {cluster}/@812344, {cluster}/@2026-12-20T10:03:00Z or \
-             {cluster}/@latest"
+             EtcdBackup in place, write {cluster_id}/NAME. For point-in-time recovery, give a \
+             revision or a time, as in {cluster_id}/@812344, {cluster_id}/@2026-12-20T10:03:00Z or \
+             {cluster_id}/@latest"
         ))),
     }
 }
 
 /// Returns `source` with `keys` as its decryption Secret. Fails if the backup is encrypted and `keys` is `None`. The
-/// error asks the user to set `identitySecretRef` under the spec path `field`. A point-in-time restore is not checked,
+/// error asks the user to set `identitySecretRef` under the spec path `spec_path`. A point-in-time restore is not checked,
 /// because the operator does not know which backup in the store it will use.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
-    field: &str,
+    spec_path: &str,
 ) -> Result<RestoreSource, String> {
     if source.by_name && source.is_encrypted && keys.is_none() {
         return Err(format!(
-            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {field}.identitySecretRef",
+            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {spec_path}.identitySecretRef",
             source.backup
         ));
     }
     Ok(RestoreSource { keys, ..source })
 }
 
-/// Returns the last full backup before the restore target `to`, or the oldest backup if all are later. The operator
+/// Returns the last full backup before the restore target `target`, or the oldest backup if all are later. The operator
 /// uses the result to estimate the disk space and the etcd version that the restore needs.
 fn nearest_full_backup<'a>(
     backups: &'a [EtcdBackup],
     identity: &ClusterIdentity,
-    to: Option<RestoreTarget>,
+    target: Option<RestoreTarget>,
 ) -> Option<&'a EtcdBackupStatus> {
     let name = Some(identity.namespace_name_and_uid());
     let own = backups.iter().filter_map(|it| it.status.as_ref()).filter(|it| it.cluster == name);
     let completed = |it: &&EtcdBackupStatus| it.completed.as_ref().map(|it| it.0);
     let own = own.filter(|it| completed(it).is_some());
-    let before = own.clone().filter(|it| match to {
-        Some(RestoreTarget::Revision(to)) => it.revision <= Some(to),
-        Some(RestoreTarget::Time(to)) => it.completed.as_ref().is_some_and(|it| it.0 <= to),
+    let before = own.clone().filter(|it| match target {
+        Some(RestoreTarget::Revision(target)) => it.revision <= Some(target),
+        Some(RestoreTarget::Time(target)) => it.completed.as_ref().is_some_and(|it| it.0 <= target),
         None => true,
     });
     before.max_by_key(completed).or_else(|| own.min_by_key(completed))
@@ -298,7 +298,7 @@ impl RestoreResolver<'_> {
     fn build_restore_view(
         &self,
         source: Result<RestoreSource, RestoreSourceError>,
-        first: PreRestoreBackup,
+        pre_restore_backup: PreRestoreBackup,
     ) -> RestoreView {
         let is_too_old = self.desired.version < MIN_ETCD_VERSION_FOR_RESTORE;
         let source = match source {
@@ -310,7 +310,8 @@ impl RestoreResolver<'_> {
             )),
             source => source.map_err(RestoreSourceError::into_message),
         };
-        RestoreView { source, pod: self.stores.restore_pod_view(&self.desired.identity), first }
+        let pod = self.stores.restore_pod_view(&self.desired.identity);
+        RestoreView { source, pod, first: pre_restore_backup }
     }
 
     fn is_drill_cluster(&self) -> bool {
@@ -359,18 +360,18 @@ impl RestoreResolver<'_> {
     }
 
     /// Returns the backup to restore in place, the state of the safety backup that must first save the current data,
-    /// and the reason why that safety backup is delayed. `since` is when the restore was requested.
+    /// and the reason why that safety backup is delayed. `requested_at` is when the restore was requested.
     async fn resolve_in_place_restore(
         &self,
-        id: &str,
+        cluster_id: &str,
         parsed: Result<ParsedRestoreAnnotation<'_>, String>,
         observed: &Observed,
-        (since, now): (Timestamp, Timestamp),
+        (requested_at, now): (Timestamp, Timestamp),
     ) -> Result<(RestoreSource, PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError>
     {
         let parsed = parsed?;
         let source = RestoreSource {
-            replaces: Some(id.to_owned()),
+            replaces: Some(cluster_id.to_owned()),
             backed_up: pre_restore_data_dir(&self.desired.identity, observed),
             ..match parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX) {
                 Some(target) => self.resolve_point_in_time(target, parsed.backup).await?,
@@ -382,7 +383,7 @@ impl RestoreResolver<'_> {
             return Ok((source, PreRestoreBackup::Done, None));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
-        let first = self.pre_restore_backup_state(&source, observed, (since, now)).await;
+        let first = self.pre_restore_backup_state(&source, observed, (requested_at, now)).await;
         let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
         if parsed.anyway && may_skip_pre_restore_backup(is_saved, reason, &source, observed) {
@@ -396,12 +397,12 @@ impl RestoreResolver<'_> {
     async fn resolve_point_in_time(
         &self,
         target: &str,
-        value: &str,
+        prefixed_target: &str,
     ) -> Result<RestoreSource, RestoreSourceError> {
         let (to, name) = match target.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
             true => (None, LATEST_RESTORE_TARGET),
             false => {
-                (Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), value)
+                (Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), prefixed_target)
             }
         };
         let Some(options) = &self.cluster.spec.backup else {
@@ -436,7 +437,7 @@ impl RestoreResolver<'_> {
         &self,
         source: &RestoreSource,
         observed: &Observed,
-        (since, now): (Timestamp, Timestamp),
+        (requested_at, now): (Timestamp, Timestamp),
     ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
         let (identity, before) = (&self.desired.identity, before_restore_annotation_value(source));
         let known = self.list_managed_backups().await?;
@@ -453,7 +454,7 @@ impl RestoreResolver<'_> {
         let made: Vec<BackupTimes> =
             known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
         let is_of_earlier_request =
-            created.is_none_or(|it| since.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
+            created.is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
         let is_retry_due =
             created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
         Ok(match status.phase {
