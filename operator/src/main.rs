@@ -215,7 +215,7 @@ fn report_agent_exit(code: u8, message: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG, message)
     {
-        warn!(error = %failure, "failed to write the termination message");
+        warn!(error = %failure, "failed to write the agent's result to {TERMINATION_LOG}");
     }
     println!("{message}");
     ExitCode::from(code)
@@ -284,8 +284,8 @@ async fn image_of_this_pod(kube: &kube::Client) -> Option<String> {
     fetch_operator_image(kube, &namespace, &name).await
 }
 
-/// Returns the namespace of the operator's pod. `mounted_namespace` is the content of [`NAMESPACE_FILE`], and is empty if no
-/// ServiceAccount is mounted. In that case, returns `lease_namespace` as the best guess.
+/// Returns the namespace of the operator's pod: `mounted_namespace`, which was read from [`NAMESPACE_FILE`]. Falls back
+/// to `lease_namespace` if that is empty because no ServiceAccount is mounted.
 fn pod_namespace(mounted_namespace: &str, lease_namespace: Option<String>) -> Option<String> {
     Some(mounted_namespace.trim().to_owned()).filter(|it| !it.is_empty()).or(lease_namespace)
 }

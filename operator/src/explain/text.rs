@@ -9,7 +9,7 @@ impl fmt::Display for Explanation {
         writeln!(f, "cluster     {} ({})", self.cluster, self.phase)?;
         writeln!(f, "spec        {} members of etcd {}", self.size, self.version)?;
         if let Some(id) = &self.cluster_id {
-            writeln!(f, "membership  known, cluster ID {id}")?;
+            writeln!(f, "membership  read from etcd (cluster ID {id})")?;
         }
         if let Some(why) = &self.membership_unknown {
             writeln!(f, "membership  unknown: {why}")?;

@@ -12,7 +12,7 @@ use kube::runtime::{
     watcher::Event,
 };
 
-/// Object names by namespace and group.
+/// Maps `(namespace, group)` to object names. The caller defines the groups, for example one per cluster.
 type NameIndex = BTreeMap<(String, String), BTreeSet<Box<str>>>;
 
 pub(crate) struct IndexedStore<K: Lookup<DynamicType = ()> + Clone + 'static> {

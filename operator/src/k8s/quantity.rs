@@ -77,8 +77,9 @@ pub fn normalize_spelling(text: &str) -> String {
     }
 }
 
-/// Rounds a quantity with the suffix `m` (thousandths) up to whole units, and returns other quantities unchanged.
-/// Kubernetes stores a size with this suffix if it is not a whole number of bytes, such as `1.2Gi`.
+/// Rounds a quantity in thousandths up to whole units: `1500m` becomes `2`. Other quantities are returned unchanged.
+///
+/// Kubernetes stores a size such as `1.2Gi` in thousandths, because it is not a whole number of bytes.
 #[must_use]
 pub fn round_up_to_units(quantity: Quantity) -> Quantity {
     match to_thousandths(&quantity).filter(|_| quantity.0.ends_with('m')) {

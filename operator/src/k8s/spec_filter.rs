@@ -1,9 +1,10 @@
 //! Removes oversized and deeply nested specs from API responses, before they are parsed.
 //!
-//! The CRDs accept almost any spec. Parsing a huge one takes 200 times its size in memory, and one that exceeds
-//! serde_json's recursion limit fails the list of all objects. This filter replaces such a spec with a description of
-//! it ([`OverLimitSpec`]), which the spec parser reports as an error of that one object. It also empties
-//! `managedFields`, which mirror the spec's structure and which the operator does not use.
+//! The CRDs accept almost any spec, so one object could break the operator. Parsing a spec can take 200 times its size
+//! in memory. A spec that exceeds serde_json's recursion limit makes the whole list response unreadable.
+//!
+//! The filter replaces such a spec with a placeholder ([`OverLimitSpec`]), so that only that object is reported as
+//! invalid. The filter also empties the unused `managedFields`, because they mirror the spec's structure.
 //!
 //! Invariants: the filter streams, and buffers at most [`MAX_SPEC_BYTES`] however large the response is.
 
@@ -17,14 +18,14 @@ use serde_json::{Value, json};
 /// The maximum size of a spec as JSON. The last valid spec is recorded in an annotation, and Kubernetes limits the
 /// annotations of an object to 256 KiB in total.
 pub const MAX_SPEC_BYTES: usize = 240 << 10;
-/// The maximum nesting of objects and arrays in a spec, counting the spec itself. The deepest valid field is at 15.
+/// The maximum nesting depth of a spec's JSON, where the spec itself is level 1. Valid specs have up to 15 levels.
 pub const MAX_SPEC_DEPTH: usize = 64;
 
 /// The maximum number of fields and array items in a spec, at all levels. Once parsed, each takes up to 300 bytes.
 pub const MAX_SPEC_VALUES: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
-/// The only field of a replaced spec. Its value is an [`OverLimitSpec`].
+/// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OverLimitSpec`].
 const OVER_LIMIT_FIELD: &str = "etcd.etcd.io/over-limit";
 
 /// Describes a spec that was too large or too deep to be parsed.
@@ -33,7 +34,7 @@ pub(crate) struct OverLimitSpec {
     bytes: usize,
     depth: usize,
     values: usize,
-    /// Whether the spec seems to ask for encrypted backups.
+    /// Whether the spec contains the string `encryption` or an age public key, a sign that backups are to be encrypted.
     pub(crate) mentions_encryption: bool,
 }
 
@@ -60,7 +61,8 @@ impl OverLimitSpec {
     }
 }
 
-/// Wraps `client` so that responses with the operator's custom resources are filtered.
+/// Wraps `client` so that oversized specs of the operator's custom resources are replaced with a placeholder before
+/// they are parsed. Also empties the `managedFields` of those resources.
 #[must_use]
 pub fn with_spec_filter(client: &Client) -> Client {
     let inner = client.clone();
@@ -81,7 +83,8 @@ pub fn with_spec_filter(client: &Client) -> Client {
     Client::new(tower::service_fn(filtered), client.default_namespace())
 }
 
-/// The JSON keys that lead to a spec or to `managedFields`. The root and array elements count as `Other`.
+/// A JSON key that the filter must recognize to find `spec` and `metadata.managedFields` in an API response. `Other`
+/// stands for any other key, and for values without a key (the root and array elements).
 #[derive(Clone, Copy, Default)]
 enum JsonKey {
     Items,
@@ -179,7 +182,7 @@ impl BufferedJsonValue {
 #[derive(Default)]
 struct SpecFilter {
     strings: StringScanner,
-    /// For each open object or array, the key under which it appears.
+    /// The JSON path from the root to the current position, with one key per enclosing object or array.
     path: Vec<JsonKey>,
     /// The key of the value that is being read.
     key: JsonKey,

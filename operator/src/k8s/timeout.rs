@@ -3,8 +3,8 @@
 //! Invariants: a request ends within [`REQUEST_TIMEOUT`], or [`ADMISSION_TIMEOUT`] if it goes through admission. This
 //! holds even on a dead connection, which TCP gives up only after 15 minutes.
 //!
-//! These timeouts cover the response headers, which the API server sends before any watch event (`HandleHTTP` in
-//! apiserver's `handlers/watch.go`). `with_body_timeouts` limits the rest of a response.
+//! These timeouts apply only until the response headers arrive. So they do not end a watch, whose headers are sent
+//! before any event (`HandleHTTP` in apiserver's `handlers/watch.go`). For response bodies, see `with_body_timeouts`.
 
 use std::{
     pin::Pin,

@@ -123,7 +123,8 @@ fn parse_count(text: &str) -> Result<usize, &'static str> {
     text.trim().parse().ok().filter(|it| *it > 0).ok_or("expected a whole number, 1 or more")
 }
 
-/// Trims a list entry and checks it. An empty entry, as after a trailing comma, is dropped later.
+/// Trims and validates one entry of a comma-separated flag value. Fails with `hint` if the entry is invalid. An empty
+/// entry is accepted, to allow a trailing comma.
 fn parse_entry(
     text: &str,
     is_valid: fn(&str) -> bool,

@@ -40,7 +40,7 @@ enum CrdState {
     Missing,
     Older,
     Current,
-    /// The CRD exists, but the operator may not read its revision.
+    /// The CRD exists, but the operator lacks permission to read it, and so cannot tell whether it is up to date.
     Unknown,
 }
 
@@ -119,12 +119,13 @@ impl CrdMonitor {
     async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
-                "the CustomResourceDefinition {name} was deleted, so Kubernetes deletes all \
+                "the CustomResourceDefinition {name} was deleted, which also deletes all \
                  resources of that kind. Volumes with the retentionPolicy Retain are kept"
             ),
-            CrdState::Missing => format!("there is no CustomResourceDefinition {name}"),
+            CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(
-                "the CustomResourceDefinition {name} is older than this operator, so the API server drops newer fields on every write"
+                "the CustomResourceDefinition {name} is older than this operator. An outdated CRD \
+                 makes the API server drop newer fields on every write"
             ),
         };
         let desired = api::crds().into_iter().find(|crd| crd.name_any() == name);

@@ -56,7 +56,7 @@ async fn serve_connection(stream: TcpStream, metrics: Metrics) {
     match timeout(CONNECTION_TIMEOUT, connection).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => debug!(%error, "connection ended"),
-        Err(_) => debug!("connection timed out"),
+        Err(_) => debug!("an HTTP connection to the metrics and health server timed out"),
     }
 }
 

@@ -30,7 +30,7 @@ pub async fn fetch_operator_image(kube: &Client, namespace: &str, pod: &str) -> 
         if is_permanent {
             warn!(
                 error = why,
-                "failed to determine the operator's own image, which backup pods run. Set \
+                "failed to determine the operator's own image. Backup pods need that image. Set \
                  --agent-image to enable backups"
             );
             return None;

@@ -13,7 +13,8 @@ use jiff::{SignedDuration, Timestamp, fmt::rfc2822::DateTimeParser};
 
 use crate::backend::{Clock, SystemClock};
 
-/// Smaller clock differences are ignored: they may be only latency, or the `Date` header's one-second resolution.
+/// The smallest clock difference from the API server that is corrected. A smaller one may be caused only by latency, or
+/// by the one-second resolution of the `Date` header.
 const MIN_SKEW_SECONDS: i64 = 3;
 
 /// The system clock, corrected by its offset from the API server's. Clones share the offset.

@@ -25,10 +25,10 @@ const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 pub(super) struct RecentWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
     objects: BTreeMap<String, AppliedObject>,
-    /// For each object (`KIND NAME`), a `resourceVersion` that is known to be stale, and when that became known.
+    /// Outdated `resourceVersion`s, each with the time when it was recorded. Keyed by object, as `KIND NAME`.
     superseded: BTreeMap<String, (String, Instant)>,
-    /// Hash of the inputs from the last time that the live objects were found to match the spec. While the hash stays
-    /// the same, the comparison is skipped. Building and comparing objects is most of an idle reconcile's cost.
+    /// Hash of the inputs of the last drift check that found no drift. The check compares the live objects with the
+    /// desired ones, and is most of an idle reconcile's cost. It is skipped while this hash is unchanged.
     unchanged: Option<u64>,
     /// Hashes of the pod specs and port lists that a mutating webhook is known to extend. The key is `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
@@ -60,8 +60,8 @@ fn free_map_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 impl ReconcileMemory {
-    /// Whether a mutating webhook is known to add the unexpected fields in `pod_spec_or_ports`. If so, it would undo their removal.
-    /// `object` names a Kubernetes object as `KIND NAME`, and `pod_spec_or_ports` is that object's pod spec or port list.
+    /// Whether the extra fields in `pod_spec_or_ports` are known to come from a mutating webhook. Removing such fields
+    /// is pointless, because the webhook would add them again. `object` has the form `KIND NAME`.
     #[must_use]
     pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, pod_spec_or_ports: &Value) -> bool {
         self.with_cluster_memory(cluster, |state| {
@@ -69,14 +69,16 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that a mutating webhook re-added fields that the operator removed from `pod_spec_or_ports`, a pod spec or port list.
+    /// Records that the extra fields in `pod_spec_or_ports` come from a mutating webhook, so that the operator stops
+    /// trying to remove them from `object`.
     pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, pod_spec_or_ports: &Value) {
         self.with_cluster_memory(cluster, |state| {
             state.applied.webhook_additions.insert(object, content_hash(pod_spec_or_ports))
         });
     }
 
-    /// Whether this write is a repeat: `desired` was just applied, and the cached `resourceVersion` is still `cached_version`.
+    /// Whether the operator just applied `desired` to `object`, and the cached object has not changed since.
+    /// `cached_version` is the object's current `resourceVersion` in the cache.
     #[must_use]
     pub fn is_already_applied(
         &self,
@@ -98,7 +100,8 @@ impl ReconcileMemory {
         self.with_cluster_memory(cluster, |state| state.applied.objects.contains_key(object))
     }
 
-    /// Records that `desired` was applied to `object` while the cache showed the `resourceVersion` `cached_version`.
+    /// Records that the operator applied `desired` to `object`, so that the write is not repeated while the cache lags.
+    /// `cached_version` is the `resourceVersion` that the cache had for the object before the write.
     pub fn record_applied(
         &self,
         cluster: &EtcdCluster,

@@ -52,15 +52,16 @@ impl ReconcileMemory {
         })
     }
 
-    /// Makes the cached certificates expire `ttl` from now. A change of their inputs still invalidates them earlier.
+    /// Sets the cluster's certificate cache entry to expire after `ttl`. A changed fingerprint, for example after a
+    /// spec edit, still invalidates the entry earlier.
     pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, ttl: Duration) {
         self.with_cluster_memory(cluster, |state| {
             state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + ttl);
         });
     }
 
-    /// Caches the result of reconciling the certificates. `remaining_validity` is their remaining lifetime. The entry expires
-    /// early if work remains (`is_up_to_date` is false), or if the certificates have expired, which blocks all clients.
+    /// Caches the cluster's certificates until their next check is due. That check comes sooner if they still need
+    /// work, such as a rotation (`is_up_to_date` is false).
     pub fn cache_certificates(
         &self,
         cluster: &EtcdCluster,
@@ -69,6 +70,7 @@ impl ReconcileMemory {
         remaining_validity: Duration,
         certificates: &Certificates,
     ) {
+        // Expired certificates block all clients, so recheck them soon.
         let is_up_to_date = is_up_to_date && !remaining_validity.is_zero();
         let time = match (is_up_to_date, certificates.is_awaited) {
             (true, _) => STABLE_CERTS_RECHECK_INTERVAL,

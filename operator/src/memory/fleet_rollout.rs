@@ -1,9 +1,12 @@
 //! Limits how many clusters restart their members at once after an upgrade of the operator.
 //!
-//! Invariants: a cluster takes a slot only when the operator restarts one of its healthy members, so a cluster that is
-//! already broken, fenced or blocked holds up no other. The rollout halts only if such a member does not come back,
-//! because the new release's pod template may then be broken. Once the template has worked for some member, one
-//! namespace's failures halt only that namespace. Only the operator's log names the clusters involved.
+//! A cluster needs one of a limited number of slots to restart its members.
+//!
+//! Invariants:
+//! - A cluster takes a slot only to restart a healthy member. So a broken, fenced or blocked cluster delays no others.
+//! - The rollout halts only if a restarted member does not recover, because the new pod template may be broken.
+//! - Once any member has recovered, failures that are confined to one namespace halt the rollout only there.
+//! - A cluster's status never names other clusters. Only the operator's log does.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,9 +23,9 @@ use tracing::warn;
 use super::{ReconcileMemory, cluster_key};
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
-/// A restarted member that is not healthy after this long has failed. A member normally restarts within seconds.
+/// Time that a restarted member has to become healthy before the restart counts as failed. It normally takes seconds.
 const FAILED_RESTART_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a cluster keeps its turn in the rollout between two member restarts, for example while a member catches up.
+/// How long a cluster may hold a rollout slot without restarting a member. After that, another cluster may take it.
 const IDLE_SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limits on the restarts that follow an upgrade of the operator.
@@ -49,9 +52,11 @@ pub(crate) struct RestartedMember {
 
 struct RolloutSlot {
     restarted: Option<RestartedMember>,
-    /// When the slot was taken, or when `restarted` last changed.
+    /// When the cluster took this slot, or when a member restart last began or ended. The timeouts count from this
+    /// time.
     since: Instant,
-    /// If a previous operator process restarted the member: how long it had been down when this process noticed.
+    /// How long the member had already been down when this slot was created. Zero unless the member was restarted by a
+    /// previous operator process.
     earlier_downtime: Duration,
     is_logged: bool,
 }
@@ -77,7 +82,7 @@ impl RolloutSlot {
 pub(crate) struct FleetRollout {
     limits: RolloutLimits,
     slots: Arc<Mutex<BTreeMap<ClusterKey, RolloutSlot>>>,
-    /// Whether any member has recovered from its restart.
+    /// Whether any restarted member has become healthy again, which shows that the new release's pod template works.
     has_succeeded: Arc<AtomicBool>,
 }
 
@@ -86,7 +91,7 @@ impl FleetRollout {
         Self { limits, slots: Arc::default(), has_succeeded: Arc::default() }
     }
 
-    /// Returns why the cluster may not restart a member now, or `None` if it has a slot or could take one.
+    /// Returns why the cluster must wait before it restarts a member for an operator upgrade, or `None` if it need not.
     pub(crate) fn wait_reason(&self, cluster: &ClusterKey) -> Option<String> {
         let mut slots = self.lock();
         slots.retain(|_, it| it.restarted.is_some() || it.since.elapsed() < IDLE_SLOT_TIMEOUT);
@@ -112,21 +117,22 @@ impl FleetRollout {
             "another cluster was updated earlier and is not healthy yet. The operator's log names \
              that cluster"
         } else if slots.len() - failures >= self.limits.width {
-            "other clusters are being updated first"
+            "only a limited number of clusters may restart at once"
         } else {
             return None;
         };
         Some(why.to_owned())
     }
 
-    /// Takes a slot for a restart that is about to be requested. Returns `false` if the cluster already had one.
+    /// Gives the cluster a rollout slot, which permits it to restart members. Returns `false` if it already had one.
     pub(crate) fn reserve(&self, cluster: &ClusterKey) -> bool {
         let mut slots = self.lock();
         !slots.contains_key(cluster)
             && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
     }
 
-    /// Records which member the cluster is waiting for. `None` means that the last restarted member has recovered.
+    /// Records the member that the rollout just restarted in this cluster. With `None`, the cluster holds its rollout
+    /// slot with no restart in progress.
     pub(crate) fn set_restarted_member(
         &self,
         cluster: &ClusterKey,
@@ -166,8 +172,9 @@ impl FleetRollout {
 }
 
 impl ReconcileMemory {
-    /// Remembers and returns whether the user has edited the cluster since its pods became outdated. Restarts after an
-    /// edit are exempt from the fleet-wide limit. `is_edited` says whether the current reconcile sees an edit.
+    /// Returns whether the cluster's pending restarts include a user's edit. Such restarts need no rollout slot.
+    ///
+    /// Once a call passes `is_edited`, the result stays true until the cluster has no outdated pods.
     pub(crate) fn track_user_edit_during_rollout(
         &self,
         cluster: &EtcdCluster,
@@ -180,8 +187,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Takes a rollout slot for the cluster's `outdated_pod_count` pods. Returns the reason to wait, or `None` to proceed. A
-    /// rollout caused by a user's edit (`is_edited`) never waits.
+    /// Requests permission to restart the cluster's outdated pods. Returns `None` if granted, or else the reason to
+    /// wait. Restarts that apply a user's edit (`is_edited`) are always permitted.
     #[must_use]
     pub fn request_rollout_slot(
         &self,

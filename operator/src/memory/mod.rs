@@ -69,7 +69,7 @@ struct ClusterMemory {
 }
 
 impl ReconcileMemory {
-    /// Starts with no state. A cluster's state is dropped once the cluster leaves the cache `cluster_cache`.
+    /// Creates an empty memory. A cluster's state is dropped once the cluster is no longer in `cluster_cache`.
     #[must_use]
     pub fn new(cluster_cache: Store<EtcdCluster>) -> Self {
         Self::with_rollout(cluster_cache, FleetRollout::default())

@@ -18,7 +18,8 @@ pub(super) struct RejectedWrite {
 }
 
 impl ReconcileMemory {
-    /// Returns the operation and message of a write that was recently rejected for this version of the spec.
+    /// Returns `(attempted operation, error message)` if the API server just rejected a write for this cluster. Returns
+    /// `None` if the spec has changed since.
     #[must_use]
     pub fn recently_rejected_write(&self, cluster: &EtcdCluster) -> Option<(String, String)> {
         self.with_cluster_memory(cluster, |state| {
@@ -29,7 +30,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records a rejected write as its operation and the API server's message.
+    /// Records that the API server rejected a write. `write` is `(attempted operation, error message)`.
     pub fn record_rejected_write(&self, cluster: &EtcdCluster, write: (String, String)) {
         let spec = DesiredStateVersion::from_cluster(cluster);
         let rejected = RejectedWrite { spec, write, at: Instant::now() };

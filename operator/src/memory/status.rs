@@ -1,8 +1,8 @@
 //! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
 //! Invariants: after a status write, reconciles use the written status until the cache shows a new `resourceVersion`.
-//! An EtcdCluster that the API server returned counts as current for [`CLUSTER_RESPONSE_TTL`]. This is no worse than
-//! using the cache, because even a healthy watch can lag that much.
+//! An API server response is reused for at most [`CLUSTER_RESPONSE_TTL`]. That is safe, because even a healthy watch
+//! cache can be that far out of date.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(super) struct StatusMemory {
 }
 
 struct WrittenStatus {
-    /// The cluster's cached `resourceVersion` at the time of the write.
+    /// The `resourceVersion` that the cached EtcdCluster had when `status` was written.
     seen: Option<String>,
     status: EtcdClusterStatus,
 }
@@ -56,7 +56,7 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that `status` was written while the cache showed the `resourceVersion` of `cluster`.
+    /// Remembers a `status` that the operator just wrote, for use until the cache has a newer version of `cluster`.
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with_cluster_memory(cluster, |state| {
@@ -65,7 +65,8 @@ impl ReconcileMemory {
         });
     }
 
-    /// Records a status that a background task wrote, so that a reconcile running at the same time can adopt it.
+    /// Records a status that a background task wrote. A reconcile that is already running gets this newer status from
+    /// [`Self::take_concurrent_status`].
     pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.record_status_write(cluster, status);
         self.with_cluster_memory(cluster, |state| state.status.is_concurrent = true);
@@ -117,7 +118,8 @@ impl ReconcileMemory {
         self.read_recent_cluster_response(cluster, |it| it.spec == spec) == Some(true)
     }
 
-    /// Records `live`, which the API server has just returned. Returns whether `cached` has the same spec and shard.
+    /// Whether the `cached` EtcdCluster has the same spec and operator shard as `live`, which the API server just
+    /// returned. Also remembers `live` for later checks.
     pub(crate) fn confirm_cached_spec(&self, cached: &EtcdCluster, live: &EtcdCluster) -> bool {
         self.record_live_cluster(live);
         let version = DesiredStateVersion::from_cluster;

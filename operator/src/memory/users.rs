@@ -1,5 +1,5 @@
-//! Schedules rechecks of etcd's users and roles. A change of the EtcdUsers or of the etcd cluster triggers one
-//! immediately.
+//! Decides when to sync etcd's users and roles with the EtcdUser resources: periodically, and whenever the EtcdUsers or
+//! the etcd cluster change.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Interval between checks of etcd's users if the cluster has no EtcdUsers. The check is still needed, because etcd may
-/// have users left over from before the operator restarted. It takes only one etcd call.
+/// Interval between checks for leftover etcd users in a cluster that has no EtcdUsers. Such users may date from before
+/// the operator restarted. The check costs one etcd call.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct LastUsersCheck {
-    /// Fingerprint of all inputs of the last check.
+    /// Hash of the inputs of the last user sync, such as the EtcdUsers' generations and the etcd cluster ID.
     fingerprint: u64,
     until: Instant,
 }
@@ -33,7 +33,8 @@ pub enum UserSyncOutcome {
 }
 
 impl ReconcileMemory {
-    /// Whether syncing etcd's users can be skipped: the last sync is recent, and its inputs hashed to `fingerprint`.
+    /// Whether syncing etcd's users can be skipped, because the last sync is recent and its inputs have not changed.
+    /// `fingerprint` is the hash of the current inputs.
     #[must_use]
     pub fn can_skip_user_sync(&self, cluster: &EtcdCluster, fingerprint: u64) -> bool {
         self.with_cluster_memory(cluster, |state| {

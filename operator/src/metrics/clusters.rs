@@ -222,7 +222,7 @@ type Label = (&'static str, String);
 type GaugeDefinition = (&'static str, &'static str, fn(&ClusterGauges) -> Option<i64>);
 
 const BACKUP_AND_TLS_GAUGES: [GaugeDefinition; 5] = [
-    ("cluster_backed_up", "1 if the latest backup is recent enough, otherwise 0", |it| {
+    ("cluster_backed_up", "1 if the cluster's BackedUp condition is True, otherwise 0", |it| {
         it.backed_up.map(i64::from)
     }),
     (

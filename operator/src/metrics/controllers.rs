@@ -1,6 +1,7 @@
-//! The state of the work queues and watch caches. There is one set of each per watched namespace.
+//! Metrics for the controller's work queues and watch caches. Each watched namespace has its own queue and caches.
 //!
-//! Invariants: a queue or cache counts only while its handle exists, so nothing remains after leadership is lost.
+//! Invariants: a queue or cache leaves the metrics when its handle is dropped, such as when the operator loses
+//! leadership.
 
 use std::{
     collections::BTreeSet,
@@ -23,7 +24,7 @@ use crate::cluster::identity::ClusterKey;
 /// The gauges of one work queue.
 #[derive(Debug, Default)]
 pub(crate) struct QueueGauges {
-    /// The number of clusters that wait for a reconcile slot, and since when the first has been waiting.
+    /// The number of clusters that are queued for a reconcile, and the time at which the oldest entry was queued.
     backlog: Mutex<(usize, Option<Instant>)>,
     unmanaged: Mutex<BTreeSet<ClusterKey>>,
 }
@@ -100,7 +101,7 @@ impl Collector for ControllerCollector {
             ),
             (
                 "unmanaged_clusters",
-                "Number of clusters that this operator shard cannot take over, or that no shard manages",
+                "Number of clusters that are waiting for an operator shard to take them over",
                 unmanaged as f64,
             ),
         ];

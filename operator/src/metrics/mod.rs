@@ -127,7 +127,7 @@ impl Default for Metrics {
         registry.register_collector(Box::new(Arc::clone(&clusters)));
         let controllers = Arc::<ControllerCollector>::default();
         registry.register_collector(Box::new(Arc::clone(&controllers)));
-        let help = "Duration of actions on clusters";
+        let help = "Time taken by each operator action, such as adding a member";
         registry.register("action_duration_seconds", help, actions.clone());
         registry.register("pass_duration_seconds", "Duration of reconciles", reconciles.clone());
         registry.register(

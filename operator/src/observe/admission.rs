@@ -79,7 +79,7 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
     Some(owner)
 }
 
-/// Fragments of errors that reject the dry run itself, and so say nothing about the object.
+/// Error message fragments that mean that a dry run is forbidden or unsupported, not that the object is invalid.
 const DRY_RUN_UNAVAILABLE_ERRORS: [&str; 2] =
     ["cannot create resource", "does not support dry run"];
 

@@ -95,8 +95,10 @@ impl ObjectCaches {
         filled.boxed().shared()
     }
 
-    /// Returns the cluster's cached objects. Includes objects left by a deleted cluster of the same name, except its
-    /// pods and etcd configuration. The operator must update such leftovers or wait for their deletion.
+    /// Returns the cluster's Kubernetes objects from the caches.
+    ///
+    /// A deleted cluster of the same name may have left objects behind. They are included, because the operator must
+    /// update them or wait for their deletion. Leftover pods and etcd configuration are not included.
     #[must_use]
     pub fn cluster_objects(
         &self,
@@ -188,8 +190,8 @@ impl ObjectCaches {
         self.latest_backups.is_backup_running(identity)
     }
 
-    /// Returns the cluster's cached objects. If the user has approved adopting the PVCs of a deleted cluster,
-    /// `deleted_cluster_uid` is that cluster's UID, and the result includes those PVCs.
+    /// Returns the cluster's Kubernetes objects from the caches. To include PVCs that are being adopted from a deleted
+    /// cluster, pass `deleted_cluster_uid`.
     fn live_objects(
         &self,
         claims: &ClaimIndex,
@@ -221,9 +223,10 @@ impl ObjectCaches {
         }
     }
 
-    /// Returns the name of the volume claim template. Takes it from `set` if the cluster owns that StatefulSet.
-    /// Otherwise derives it from the cluster's PVCs. If there are none, derives it from the PVCs that are being adopted
-    /// from a deleted cluster, whose UID is `deleted_cluster_uid`.
+    /// Returns the name of the cluster's volume claim template, from the first of these sources that exists:
+    /// 1. the StatefulSet `set`, if the cluster owns it,
+    /// 2. the cluster's PVCs,
+    /// 3. the PVCs that it is adopting from the deleted cluster `deleted_cluster_uid`.
     fn claim_template_name(
         claims: &ClaimIndex,
         identity: &ClusterIdentity,
@@ -272,8 +275,8 @@ impl ObjectCaches {
     }
 }
 
-/// Completes `live`, the objects from the caches. If a bootstrapped cluster has neither its StatefulSet nor its
-/// ConfigMap there, reads both from the API server.
+/// Reads a bootstrapped cluster's StatefulSet and ConfigMap from the API server if the caches have neither. Returns
+/// `live`, the cached objects, with any that were found added.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,

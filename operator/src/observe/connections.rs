@@ -60,7 +60,8 @@ struct PooledConnection {
     client: MemberClient,
     over_tls: bool,
     used: Instant,
-    /// When the next password login is due. `None` if the password must not be sent on this connection.
+    /// When to log in to etcd again. `None` if the operator never logs in on this connection, for example because that
+    /// would expose the password.
     login_due: Option<Instant>,
 }
 
@@ -95,12 +96,13 @@ impl ConnectionPool {
         if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
-    /// Returns the TLS clients to try for an external member at `host`, each with whether it is from the join Secret.
-    /// The cluster's own clients come last. They suit a manually added member with a copy of this cluster's
-    /// certificate, or with its own certificate from this cluster's CA.
+    /// Returns the TLS clients to try, in order, for the external member at `host`. The flag is true for the client
+    /// that uses the credentials from `spec.bootstrap.join`.
     pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));
+        // A manually added member may have its own certificate from this cluster's CA, or a copy of this cluster's
+        // certificate.
         let own = [for_host(&self.tls), self.tls.clone()].into_iter().flatten();
         joined.into_iter().chain(own.map(|it| (it, false))).collect()
     }
@@ -181,7 +183,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Like [`Self::connect_to_url`], but also returns the outcome of the etcd login (`Admitted` if none was needed).
+    /// Connects to the member at `url`, and logs in with the password if a login is due. If none is due, the returned
+    /// outcome is `Admitted`, as for a successful login.
     pub(super) async fn connect_and_log_in(
         &self,
         dial: &dyn Dial,
@@ -214,8 +217,8 @@ impl ConnectionPool {
         Ok((client, outcome))
     }
 
-    /// Whether a login at the already connected `url` returns a JWT rather than a simple token. `None` if the operator
-    /// has no password that it may send to that member.
+    /// Logs in to the member at `url`, and returns whether its auth token is a JWT rather than a simple token. Returns
+    /// `None` if there is no password, or no open connection on which the password may be sent.
     pub(super) async fn issues_jwt(&self, url: &str) -> Result<Option<bool>, EtcdCallError> {
         let (Some(client), Some(login)) = (self.client_for_login(url), &self.external.login) else {
             return Ok(None);
@@ -261,8 +264,10 @@ impl ConnectionPool {
         })
     }
 
-    /// Dials a pod, and returns the client and whether it uses TLS. May try both TLS and plaintext, because the pod
-    /// spec can be misleading: a restarted container may load the configuration of an older or newer pod template.
+    /// Connects to the member in `pod`, and returns `(client, uses_tls)`.
+    ///
+    /// May try both TLS and plaintext, because the pod spec does not reliably say which one the member serves. A
+    /// restarted container may have loaded an older or newer etcd configuration.
     async fn dial_pod(
         &self,
         dial: &dyn Dial,
@@ -296,7 +301,7 @@ impl ConnectionPool {
         Ok((client, false))
     }
 
-    /// Whether the member accepts only TLS although its pod was created without TLS.
+    /// Whether the operator had to connect to the member over TLS, even though the pod's spec has no TLS settings.
     pub(super) fn requires_unexpected_tls(&self, pod: &PodView) -> bool {
         let open = self.lock();
         pod.tls.is_none() && open.get(&pod.uid).is_some_and(|open| open.over_tls)

@@ -14,14 +14,13 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
-/// Minimum time for which a log archiver stays ready. Used to infer that a container that is unready now was ready
-/// earlier: its readiness then last changed at least this long after the container started.
+/// The shortest time for which a log archiver stays ready once it has become ready.
 const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogArchiverPodView {
     pub uid: String,
-    /// The pod's `deletionTimestamp`. On an unreachable node, the pod outlives this time and still shows as ready.
+    /// The pod's `deletionTimestamp`. If the node is unreachable, the pod still exists after this time and looks ready.
     pub gone_by: Option<Timestamp>,
     /// Hash of the configuration that the running pod was created with, used to detect an outdated pod.
     pub made_from: Option<String>,
@@ -31,9 +30,9 @@ pub struct LogArchiverPodView {
     pub why: Option<String>,
     /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// Set if the log archiver exited with `EXIT_NEEDS_NEW_POD` to get a new pod. Holds the old pod's creation time.
+    /// The pod's creation time, if the log archiver has asked for its pod to be recreated (`EXIT_NEEDS_NEW_POD`).
     pub outdated_since: Option<Timestamp>,
-    /// When the log archiver exited with the code that asks the operator to take a new full backup.
+    /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_NEEDS_BACKUP`.
     pub wants_backup: Option<Timestamp>,
     /// The pod's IP address, while the agent container is running.
     pub ip: Option<String>,
@@ -51,6 +50,7 @@ impl LogArchiverPodView {
         let created = pod.creation_timestamp().map(|it| it.0);
         // The previous container's exit is outdated once the running one has been ready.
         let started = running.and_then(|it| it.started_at.as_ref());
+        // If readiness last changed this long after the start, the container must have been ready in between.
         let was_ready = started.zip(changed).is_some_and(|(started, changed)| {
             changed.0.duration_since(started.0) >= MIN_ARCHIVER_READY_PERIOD
         });
@@ -85,8 +85,8 @@ pub struct ContinuousBackupView {
     pub known: ContinuousStatus,
     /// When the continuous backup stopped storing etcd's writes. Replacing the archiver pod does not reset this time.
     pub stalled_since: Option<Timestamp>,
-    /// Whether the `BackedUp` condition already has the reason `FallingBehind`. A restarted operator needs this to keep
-    /// reporting the stall, because `stalled_since` is kept only in memory and is lost in the restart.
+    /// Whether the status already reports that continuous backup is falling behind. This lets the report survive an
+    /// operator restart, which loses `stalled_since`.
     pub was_behind: bool,
 }
 

@@ -19,8 +19,10 @@ pub struct DrillCluster {
     pub backup: String,
     pub created: Timestamp,
     pub terminating: bool,
-    /// The result of comparing the restored data with the backup, or `None` until the comparison is done. `Ok` means
-    /// that the restore test passed, and may hold a warning that some data is missing. `Err` says why it failed.
+    /// The result of the restore test, which compares the restored data with the backup:
+    /// - `None`: not finished yet.
+    /// - `Some(Ok(warning))`: passed, possibly with a warning that some data is missing.
+    /// - `Some(Err(reason))`: failed.
     pub compared: Option<Result<Option<String>, String>>,
     /// Message of the cluster's `Degraded` condition, if that is `True`.
     pub trouble: Option<String>,

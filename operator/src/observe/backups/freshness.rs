@@ -9,12 +9,13 @@ use kube::ResourceExt;
 
 use crate::{api::EtcdBackup, cluster::quorum::quorum_size, observe::Observed};
 
-/// Maximum age of the pre-restore backup when the members are stopped. Writes made since that backup may be lost.
+/// How old the backup of the current data may be when an in-place restore begins to stop the members. This limits data
+/// loss, because later writes may be missing from that backup.
 const MAX_PRE_RESTORE_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// How long a pre-restore backup stays recent enough while the member pods are still terminating.
+/// Maximum age of the pre-restore backup while an in-place restore waits for the member pods to terminate.
 const BACKUP_AGE_LIMIT_WHILE_STOPPING: SignedDuration = SignedDuration::from_hours(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

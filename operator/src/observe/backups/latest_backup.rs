@@ -1,7 +1,7 @@
 //! Tracks the latest backup of each cluster from EtcdBackup watch events.
 //!
-//! Invariants: the order of events does not matter. Deleting the EtcdBackup of a completed backup changes nothing,
-//! because the data stays in the store. If an EtcdBackup is deleted earlier, its backup never counts as completed.
+//! Invariants: the order of events does not matter. A completed backup still counts after its EtcdBackup is deleted,
+//! because the data stays in the store. A backup that is deleted before it completes never counts.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,7 +24,8 @@ use crate::{
 /// Annotation that marks the backup taken before a minor version change of etcd.
 pub const BEFORE_UPGRADE_ANNOTATION: &str = "etcd.etcd.io/before-upgrade";
 
-/// Annotation that marks the backup taken before the original members of a joined cluster are removed.
+/// Annotation that marks the backup taken before the operator removes external members. Those are the original members
+/// of an existing etcd cluster that is being migrated with `spec.bootstrap.join`.
 pub const BEFORE_REMOVAL_ANNOTATION: &str = "etcd.etcd.io/before-removal";
 
 /// Returns the name of the cluster that `pod` backs up, or an empty string if the pod names none.
@@ -49,7 +50,8 @@ struct LatestBackupsState {
     listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<NamespacedName, (String, Timestamp)>,
-    /// When each cluster's log archiver asked for a full backup: by the node's clock, and corrected for clock skew.
+    /// When each cluster's log archiver requested a full backup, as `(time on the node's clock, corrected time)`. See
+    /// `clamp_backup_request_time` for the correction.
     requests: BTreeMap<NamespacedName, (Timestamp, Timestamp)>,
 }
 
@@ -92,11 +94,11 @@ impl LatestBackupTracker {
         pods.iter().flatten().any(|pod| is_agent_running(pod))
     }
 
-    /// Returns when the log archiver requested a full backup. This is the time `node_time`, or the time when the
-    /// operator first saw the request if that is earlier.
+    /// Returns when the log archiver requested a full backup, corrected for a node clock that runs ahead. The result is
+    /// the earlier of `node_time` and the time when the operator first saw the request.
     ///
-    /// `node_time` comes from the node's clock, which may be ahead. A backup taken for the request would then look older
-    /// than the request. The request would seem unanswered, and be served again once that backup is pruned.
+    /// Without the correction, the backup taken for a request could look older than the request. The request would then
+    /// seem unanswered, and could cause a second backup.
     pub(super) fn clamp_backup_request_time(
         &self,
         identity: &ClusterIdentity,
@@ -180,7 +182,7 @@ pub struct LatestBackup {
     pub cluster: Option<String>,
     /// Name of the latest complete backup.
     pub name: Option<String>,
-    /// The latest complete backup contains every write that was made up to this time.
+    /// The time up to which the latest complete backup contains all writes.
     pub time: Option<Timestamp>,
     /// The etcd revision of the backup.
     pub revision: Option<i64>,
@@ -195,11 +197,12 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// The backups taken before external members are removed. Maps each name to whether that backup is complete.
+    /// Completion state, by name, of the backups taken before the operator removes etcd members that it does not
+    /// manage.
     pub before_removal: BTreeMap<String, bool>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
-    /// Creation times of the backups that the log archiver requested after the last complete backup of any other kind.
+    /// Creation times of the full backups that the log archiver requested. Only times after `last_other` are kept.
     pub for_log: BTreeSet<Timestamp>,
     /// Creation time of the latest complete backup, not counting backups that the log archiver requested.
     pub last_other: Option<Timestamp>,
@@ -271,7 +274,8 @@ impl LatestBackup {
         }
     }
 
-    /// Drops incomplete backups that no longer exist, so that an upgrade or a removal stops waiting for them.
+    /// Forgets incomplete backups whose EtcdBackup was deleted. Otherwise an etcd upgrade, or the removal of external
+    /// members, would keep waiting for them.
     fn forget_deleted_backups(&mut self, exists: impl Fn(&str) -> bool) {
         self.before_removal.retain(|name, is_complete| *is_complete || exists(name));
         let deleted = &mut self.deleted;

@@ -25,7 +25,7 @@ pub struct BackupsView {
     pub options: BackupOptions,
     /// When the EtcdCluster was created. No backup of the cluster can be older than this.
     pub since: Option<Timestamp>,
-    /// The most recent scheduled time for which a backup was started.
+    /// The time at which the most recently started scheduled backup was due.
     pub scheduled: Option<Timestamp>,
     pub latest: Option<LatestBackup>,
     /// Name of the EtcdBackup that a pending upgrade or downgrade is waiting for.

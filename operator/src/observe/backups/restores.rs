@@ -44,7 +44,8 @@ const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor:
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A safety backup that was created up to this long before a restore request still counts as that request's backup.
+/// How much older than a restore request a failed pre-restore backup may be, and still belong to that request. An older
+/// backup belongs to an earlier request, so a new one is taken immediately.
 const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
@@ -54,8 +55,9 @@ const SKIP_BACKUP_SUFFIX: &str = "anyway";
 /// is given, the restore may run only during that outage.
 pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 
-/// Returns the value of the `before-restore` annotation, which links a safety backup to the restore that it precedes.
-/// The value includes the etcd cluster ID, which every restore changes, so no later restore reuses that backup.
+/// Returns `CLUSTER_ID/BACKUP`, the annotation value that links a pre-restore backup to its restore.
+///
+/// Every restore changes the etcd cluster ID. So a later restore has another value, and takes its own backup.
 pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)
@@ -71,7 +73,8 @@ pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &
         && files.any(|file| member_config::member_id(file) == Some(member))
 }
 
-/// Returns the data directory of member 0 relative to its volume, based on the member ID in the status.
+/// Returns the path of member 0's data directory, relative to the root of its volume. The directory is named after the
+/// member's ID, so the result is `None` if the status lacks that ID.
 pub(crate) fn first_member_data_dir(
     identity: &ClusterIdentity,
     observed: &Observed,
@@ -82,8 +85,8 @@ pub(crate) fn first_member_data_dir(
     Some(dir.strip_prefix(DATA_MOUNT)?.trim_matches('/').to_owned())
 }
 
-/// Returns the directory on member 0's volume that holds the data from before the last in-place restore. Returns `None`
-/// if the directory is still in use, which is the case if that restore never finished.
+/// Returns the old data directory that the last in-place restore left on member 0's volume. Returns `None` if that
+/// restore never finished, because the member then still uses the directory.
 fn pre_restore_data_dir(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let claim = observed.claims.get(&0)?;
     let (cluster, member) =
@@ -109,7 +112,8 @@ pub struct RestoreView {
 pub struct RestoreRequest {
     /// The raw value of the `restore` annotation.
     pub value: String,
-    /// If set, the restore may run only during the outage that began at this time.
+    /// Start time of the cluster outage that this request is limited to, if any. The restore may run only during that
+    /// outage.
     pub outage: Option<Timestamp>,
     /// Whether the restore source could not be resolved only because the API server did not answer.
     pub is_source_unknown: bool,
@@ -161,7 +165,8 @@ pub enum PreRestoreBackup {
     Done,
     /// The operator must create the pre-restore backup, as an EtcdBackup with this name.
     Make(String),
-    /// The EtcdBackup `name` is in progress, or has failed for good if `failed`. `message` is from its status.
+    /// The restore is waiting for the EtcdBackup `name`. `message` is that backup's status message, and `failed` is
+    /// true if its phase is `Failed`.
     Awaited { name: String, message: Option<String>, failed: bool },
 }
 
@@ -169,7 +174,8 @@ pub enum PreRestoreBackup {
 struct ParsedRestoreAnnotation<'a> {
     backup: &'a str,
     anyway: bool,
-    /// If set, the restore may run only during the outage that began at this time. Suggested commands include it.
+    /// Start time of the cluster outage that this request is limited to, if any. The restore commands that the operator
+    /// suggests include this time, so that they cannot replace the data after the cluster has recovered.
     outage: Option<Timestamp>,
 }
 
@@ -197,21 +203,22 @@ fn parse_restore_annotation<'a>(
         }
         _ => Some(Err(format!(
             "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
-             EtcdBackup in place, write {cluster_id}/NAME. For point-in-time recovery, give a \
-             revision or a time, as in {cluster_id}/@812344, {cluster_id}/@2026-12-20T10:03:00Z or \
-             {cluster_id}/@latest"
+             EtcdBackup in place, write {cluster_id}/NAME (the etcd cluster ID, then the backup's \
+             name). For point-in-time recovery, replace NAME with a revision or a time, such as \
+             @812344, @2026-12-20T10:03:00Z or @latest"
         ))),
     }
 }
 
-/// Returns `source` with `keys` as its decryption Secret. Fails if the backup is encrypted and `keys` is `None`. The
-/// error asks the user to set `identitySecretRef` under the spec path `spec_path`. A point-in-time restore is not checked,
-/// because the operator does not know which backup in the store it will use.
+/// Adds `keys`, the Secret with the decryption keys, to `source`.
+///
+/// Fails if an encrypted backup has no keys. The error asks the user to set `{spec_path}.identitySecretRef`.
 fn with_decryption_keys(
     source: RestoreSource,
     keys: Option<SecretReference>,
     spec_path: &str,
 ) -> Result<RestoreSource, String> {
+    // A point-in-time restore is not checked, because the operator does not know which backup it will use.
     if source.by_name && source.is_encrypted && keys.is_none() {
         return Err(format!(
             "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {spec_path}.identitySecretRef",
@@ -221,8 +228,8 @@ fn with_decryption_keys(
     Ok(RestoreSource { keys, ..source })
 }
 
-/// Returns the last full backup before the restore target `target`, or the oldest backup if all are later. The operator
-/// uses the result to estimate the disk space and the etcd version that the restore needs.
+/// Returns the last full backup before the point-in-time `target`, or the oldest backup if there is none before it.
+/// Used to estimate the disk space and the etcd version that the restore needs.
 fn nearest_full_backup<'a>(
     backups: &'a [EtcdBackup],
     identity: &ClusterIdentity,
@@ -259,8 +266,9 @@ impl RestoreResolver<'_> {
         self.observe_requested_restore(observed, now).await.0
     }
 
-    /// Returns the state of the requested restore, and the parsed `restore` annotation if there is one. If the
-    /// cluster's status already shows the request as rejected, returns `None` as the state and makes no API call.
+    /// Returns the progress of the requested restore, and the parsed `restore` annotation if there is one.
+    ///
+    /// A request that was already rejected has no progress (`None`), and causes no API call.
     pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
@@ -359,8 +367,10 @@ impl RestoreResolver<'_> {
         self.cluster.spec.backup.as_ref()?.identity_secret_ref.clone()
     }
 
-    /// Returns the backup to restore in place, the state of the safety backup that must first save the current data,
-    /// and the reason why that safety backup is delayed. `requested_at` is when the restore was requested.
+    /// Resolves a request for an in-place restore. Returns:
+    /// - the backup to restore,
+    /// - the progress of the pre-restore backup, which saves the current data first, and
+    /// - why the pre-restore backup is not complete yet, if known.
     async fn resolve_in_place_restore(
         &self,
         cluster_id: &str,
@@ -393,7 +403,8 @@ impl RestoreResolver<'_> {
         Ok((source, first?.0, reason))
     }
 
-    /// Resolves a point-in-time target (a revision, a time or `latest`) against this cluster's backup store.
+    /// Returns the restore source for a point-in-time recovery from this cluster's backup store. `target` is a
+    /// revision, a time or `latest`. `prefixed_target` is the same text with its leading `@`.
     async fn resolve_point_in_time(
         &self,
         target: &str,
@@ -519,6 +530,8 @@ impl RestoreResolver<'_> {
                 })
             }
             (phase, _, _) => {
+                let is_completed = phase == BackupPhase::Completed;
+                let problem = if is_completed { "cannot be located" } else { "is not complete" };
                 let phase = match phase {
                     BackupPhase::Pending => "Pending",
                     BackupPhase::Running => "Running",
@@ -527,12 +540,12 @@ impl RestoreResolver<'_> {
                     }
                     BackupPhase::Failed => "Failed",
                 };
-                Err(format!("EtcdBackup {name} is not complete: its phase is {phase}").into())
+                Err(format!("EtcdBackup {name} {problem}: its phase is {phase}").into())
             }
         }
     }
 
-    /// Returns this cluster's `spec.backup`. In a restore test, returns that of the cluster whose backup is tested.
+    /// Returns the current `spec.backup`. The temporary cluster of a restore test uses the `spec.backup` of its owner.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
         if !self.is_drill_cluster() {
             return Ok(self.cluster.spec.backup.clone());
@@ -551,9 +564,10 @@ impl RestoreResolver<'_> {
         })
     }
 
-    /// Locates the backup data for an EtcdBackup that has no status, for example because it was copied from another
-    /// namespace. Assumes that the backup store holds the data under `name`. Returns `None` if the EtcdBackup belongs
-    /// to another cluster that is already bootstrapped, because that cluster may not have taken the backup yet.
+    /// Returns the restore source for an EtcdBackup without a status, such as one copied from another namespace. The
+    /// data is assumed to be in the backup store under `name`.
+    ///
+    /// Returns `None` if the backup may simply not have been taken yet.
     async fn resolve_backup_without_status(
         &self,
         name: &str,
@@ -561,6 +575,7 @@ impl RestoreResolver<'_> {
     ) -> Result<Option<RestoreSource>, RestoreSourceError> {
         let (namespace, of) = (&self.desired.identity.namespace, &spec.cluster_ref.name);
         let is_other = *of != self.desired.identity.name;
+        // Another cluster that is already bootstrapped may still take this backup.
         if is_other && self.read_cluster(of).await?.is_some_and(|it| it.is_bootstrapped()) {
             return Ok(None);
         }

@@ -1,14 +1,14 @@
 //! An in-place restore first backs up the current data. The user can ask to skip that backup by adding `/anyway` to the
 //! `restore` annotation. This module decides whether the backup may be skipped.
 //!
-//! If the backup to be restored is encrypted, working members must not be stopped until the decryption keys are known
-//! to be correct. The operator cannot read the keys, so the pod that backs up the current data checks them first. Once
-//! that pod is past the check, the keys are known to be correct, even if the pod fails later.
+//! Restoring an encrypted backup with the wrong keys would stop working members and then fail. The operator cannot read
+//! the keys, so the backup pod verifies them as its first step. While members serve clients, skipping is therefore
+//! allowed only after that step has passed.
 
 use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
 
-/// Whether an in-place restore may go ahead without first backing up the current data, as the user has requested.
-/// `is_saved` is true if the backup of the current data is already complete. If it is not, `reason` says why.
+/// Whether to grant the user's request to skip the backup that precedes an in-place restore. `is_saved` is true if that
+/// backup is already complete. Otherwise, `reason` is why it is incomplete.
 pub(in crate::observe) fn may_skip_pre_restore_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,

@@ -165,9 +165,8 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
     times.max()
 }
 
-/// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start. A
-/// waiting container is ignored if it waits as part of a normal startup, or if one of the operator's own containers in
-/// the pod is running.
+/// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start.
+/// Returns `None` if the pod is starting or running normally.
 fn blocked_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);

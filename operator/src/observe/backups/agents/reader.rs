@@ -1,4 +1,4 @@
-//! Explains why an imported etcd data directory cannot be read. An etcd sidecar in the restore pod does the reading.
+//! Diagnoses a failed restore from an existing etcd data directory, which an etcd sidecar in the restore pod reads.
 //!
 //! The kubelet restarts a failed sidecar, so the failure never shows in the pod's phase.
 
@@ -14,14 +14,16 @@ use crate::{
 /// After more restarts than this, the restore pod's etcd sidecar is reported as failing, even while it is running.
 const MAX_SIDECAR_RESTARTS: i32 = 2;
 
-/// Log text that shows that etcd 3.6 refused data with v2 API keys. The first pattern is for keys in the WAL, the
-/// second for keys in a Raft snapshot. The first pattern matches a stack frame, because the container's termination
-/// message is too short to include the error itself.
-const V2_KEY_LOG_PATTERNS: [&str; 2] = ["etcdserver.v2ToV3Request", "custom content in v2store"];
+/// Log fragments that show that etcd 3.6 rejected a data directory because it contains v2 API keys.
+const V2_KEY_LOG_PATTERNS: [&str; 2] = [
+    // Keys in the WAL. This is a stack frame, because the termination message is too short to include the error itself.
+    "etcdserver.v2ToV3Request",
+    // Keys in a Raft snapshot.
+    "custom content in v2store",
+];
 
-/// Returns why the restore pod's etcd sidecar failed to read an imported data directory. Returns `None` if:
-/// - the sidecar may still succeed: it is running and has restarted at most `MAX_SIDECAR_RESTARTS` times, or
-/// - the pod's agent container has already finished.
+/// Returns the error of the restore pod's etcd sidecar, if it cannot read the data directory that is being imported.
+/// Returns `None` while the sidecar may still succeed, and once the pod's agent container has finished.
 pub(super) fn data_dir_read_error(status: &PodStatus) -> Option<String> {
     let container =
         |name: &str| status.init_container_statuses.iter().flatten().find(|it| it.name == name);
