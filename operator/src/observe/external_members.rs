@@ -151,7 +151,7 @@ pub(super) fn has_old_crd_dropped_guest_flag(
 /// `members` different members have responded, the remaining URLs get only a short timeout.
 pub(super) async fn fetch_external_statuses(
     urls: &BTreeSet<String>,
-    members: usize,
+    member_count: usize,
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> BTreeMap<String, Result<MemberStatusResponse, StatusError>> {
@@ -165,7 +165,7 @@ pub(super) async fn fetch_external_statuses(
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberStatusResponse| it.member_id));
         answers.insert(url, answer);
-        if found.len() >= members {
+        if found.len() >= member_count {
             deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_STATUS_TIMEOUT);
         }
     }

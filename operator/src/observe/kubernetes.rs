@@ -110,7 +110,7 @@ impl KubernetesObserver<'_> {
         &self,
         live: &LiveObjects,
         observed: &mut Observed,
-        missing: &[u32],
+        missing_ordinals: &[u32],
         now: Timestamp,
     ) -> bool {
         let identity = &self.desired.identity;
@@ -123,7 +123,7 @@ impl KubernetesObserver<'_> {
             });
             since.is_some_and(|since| since < POD_CREATION_TIMEOUT)
         };
-        let mut lasting = missing.iter().filter(|it| !is_new(it));
+        let mut lasting = missing_ordinals.iter().filter(|it| !is_new(it));
         let (Some(ordinal), Some(set)) = (lasting.next().copied(), &live.stateful_set) else {
             return false;
         };
@@ -143,7 +143,7 @@ impl KubernetesObserver<'_> {
 fn rebuild_members_from_pvcs(
     identity: &ClusterIdentity,
     observed: &mut Observed,
-    approved: Option<&str>,
+    recovery_token: Option<&str>,
 ) {
     let is_new = observed.status.cluster_id.is_none() && observed.config.is_none();
     if !is_new || !observed.left.is_empty() {
@@ -171,7 +171,7 @@ fn rebuild_members_from_pvcs(
     }
     // The members may have joined an external cluster. The membership that a quorum reports settles this later.
     observed.status.guest = observed.status.cluster_id.is_some();
-    let token = approved.and_then(|it| it.split_once('/'));
+    let token = recovery_token.and_then(|it| it.split_once('/'));
     let own = token.filter(|(cluster, _)| observed.status.cluster_id.as_deref() == Some(cluster));
     let number = own.and_then(|(_, number)| number.trim().parse().ok());
     observed.status.unused_approvals = number.unwrap_or_default();

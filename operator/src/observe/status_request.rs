@@ -36,10 +36,10 @@ pub(super) enum StatusError {
 
 impl StatusError {
     /// Converts a status request's error. If etcd demands a login and the login had timed out, reports the timeout.
-    pub(super) fn from_call_and_login(failed: EtcdCallError, login: LoginOutcome) -> Self {
-        match (failed, login) {
+    pub(super) fn from_call_and_login(error: EtcdCallError, login: LoginOutcome) -> Self {
+        match (error, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,
-            (failed, _) => failed.into(),
+            (error, _) => error.into(),
         }
     }
 

@@ -135,10 +135,10 @@ pub async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
     live: &LiveObjects,
-    is_ours: &(dyn Fn(&str) -> bool + Sync),
+    was_just_written: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<UnownedObject>, kube::Error> {
     let identity = &desired.identity;
-    let checker = OwnershipChecker { kube, identity, is_ours };
+    let checker = OwnershipChecker { kube, identity, is_ours: was_just_written };
     let [peers, clients] = [identity.peer_service_name(), identity.client_service_name()];
     let config = identity.config_map_name();
     let found = futures::try_join!(
@@ -164,9 +164,9 @@ pub async fn find_unowned_objects(
 pub async fn find_unowned_pods(
     kube: &Client,
     identity: &ClusterIdentity,
-    missing: &[u32],
+    missing_ordinals: &[u32],
 ) -> Result<Vec<UnownedObject>, kube::Error> {
-    let names = missing.iter().map(|it| identity.member_name(*it)).collect();
+    let names = missing_ordinals.iter().map(|it| identity.member_name(*it)).collect();
     find_unowned_pods_named(kube, identity, names).await
 }
 

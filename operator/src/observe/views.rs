@@ -177,10 +177,10 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
 /// Summarizes, for the planner, a PVC that another cluster left behind. In the result, `owned` is true if the PVC has
 /// any owner reference, because Kubernetes will then delete the PVC together with its owner.
 pub(super) fn leftover_claim_view(
-    left: &PersistentVolumeClaim,
+    claim: &PersistentVolumeClaim,
     identity: &ClusterIdentity,
 ) -> ClaimView {
-    ClaimView { owned: !left.owner_references().is_empty(), ..claim_view(left, identity) }
+    ClaimView { owned: !claim.owner_references().is_empty(), ..claim_view(claim, identity) }
 }
 
 pub(crate) fn pvc_capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {

@@ -314,14 +314,14 @@ impl Action {
     fn write_description(
         &self,
         f: &mut dyn fmt::Write,
-        name: &dyn Fn(u32) -> String,
+        member_name: &dyn Fn(u32) -> String,
     ) -> fmt::Result {
-        let member = self.ordinal().map(name).unwrap_or_default();
+        let member = self.ordinal().map(member_name).unwrap_or_default();
         match self {
             Self::AddLearner { .. } => write!(f, "add member {member} as learner"),
             Self::Promote { .. } => write!(f, "promote member {member}"),
             Self::MoveLeader { to, .. } => {
-                write!(f, "move leadership from member {member} to member {}", name(*to))
+                write!(f, "move leadership from member {member} to member {}", member_name(*to))
             }
             Self::PassLeadership { from, to, .. } => {
                 write!(f, "move leadership from {from} to {to}")

@@ -161,13 +161,13 @@ fn check_replicas_cover_members(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    ordinals: &BTreeSet<u32>,
+    member_ordinals: &BTreeSet<u32>,
 ) -> Option<AuditFinding> {
     let replicas = plan.replicas.filter(|_| desired.size > 0)?;
     if replicas == 0 && is_pre_restore_backup_done(observed) {
         return None;
     }
-    let ordinal = *ordinals.iter().find(|ordinal| **ordinal >= replicas)?;
+    let ordinal = *member_ordinals.iter().find(|ordinal| **ordinal >= replicas)?;
     Some(AuditFinding::PodsBelowMembers { replicas, ordinal })
 }
 
@@ -193,9 +193,9 @@ fn check_peer_listener(observed: &Observed, plan: &Plan) -> Option<AuditFinding>
     is_not_listening.then_some(AuditFinding::NoListener(ordinal))
 }
 
-fn check_claim_deletion(plan: &Plan, ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
+fn check_claim_deletion(plan: &Plan, member_ordinals: &BTreeSet<u32>) -> Option<AuditFinding> {
     let Some(Action::DeleteClaim { ordinal, .. }) = plan.action else { return None };
-    ordinals.contains(&ordinal).then_some(AuditFinding::MembersVolume(ordinal))
+    member_ordinals.contains(&ordinal).then_some(AuditFinding::MembersVolume(ordinal))
 }
 
 fn sees_leader(observed: &Observed, id: u64) -> bool {

@@ -103,21 +103,21 @@ fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
     archiver: &LogArchiverPodView,
-    requested: Timestamp,
+    requested_at: Timestamp,
     now: Timestamp,
 ) -> Option<Task> {
     let is_held = |latest: &LatestBackup| {
         latest.begun.is_some()
             || is_backup_request_fulfilled(backups, archiver)
-                && may_resume_from_latest_backup(backups, latest, requested, now)
+                && may_resume_from_latest_backup(backups, latest, requested_at, now)
             || is_full_backup_backing_off(backups, latest, now)
     };
     if backups.latest.as_ref().is_some_and(is_held) {
         return None;
     }
-    let stamp = requested.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
+    let stamp = requested_at.to_zoned(TimeZone::UTC).strftime("%Y%m%d-%H%M%S");
     let name = format!("{}{stamp}", archiver_backup_name_prefix(&desired.identity.name));
-    Some(Task::BackUp { name, why: BackupReason::Log(requested) })
+    Some(Task::BackUp { name, why: BackupReason::Log(requested_at) })
 }
 
 /// Whether the log archiver may still resume from the backup `latest`, and so needs no new one. True if the backup
@@ -126,11 +126,11 @@ fn request_full_backup(
 fn may_resume_from_latest_backup(
     backups: &BackupsView,
     latest: &LatestBackup,
-    requested: Timestamp,
+    requested_at: Timestamp,
     now: Timestamp,
 ) -> bool {
     let is_recent = |it: Timestamp| now.duration_since(it) < archiver_ready_timeout(backups);
-    latest.time >= Some(requested) || latest.completed.is_some_and(is_recent)
+    latest.time >= Some(requested_at) || latest.completed.is_some_and(is_recent)
 }
 
 /// Whether the log archiver has requested so many full backups in a row that the next one has to wait.

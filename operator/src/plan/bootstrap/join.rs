@@ -54,9 +54,9 @@ fn member_name_or_id(member: &Member) -> String {
 fn join_blocker(
     desired: &Desired,
     endpoints: &[String],
-    host: &JoinTargetCluster,
+    target: &JoinTargetCluster,
 ) -> Option<String> {
-    if let Some(why) = client_access_problem(desired, endpoints, host) {
+    if let Some(why) = client_access_problem(desired, endpoints, target) {
         return Some(why);
     }
     let EtcdVersion { major, minor, patch } = desired.version;
@@ -66,17 +66,17 @@ fn join_blocker(
              clients are routed to learners that cannot serve them"
         ));
     }
-    let of_members = host.members.iter().find_map(|member| {
-        let why = member_join_blocker(desired, host, member)?;
+    let of_members = target.members.iter().find_map(|member| {
+        let why = member_join_blocker(desired, target, member)?;
         Some(format!("member {} {why}", member_name_or_id(member)))
     });
-    of_members.or_else(|| capacity_problem(desired, host))
+    of_members.or_else(|| capacity_problem(desired, target))
 }
 
 /// Returns why `member` prevents the join, worded to follow "member NAME".
 fn member_join_blocker(
     desired: &Desired,
-    host: &JoinTargetCluster,
+    target: &JoinTargetCluster,
     member: &Member,
 ) -> Option<String> {
     let identity = &desired.identity;
@@ -103,7 +103,7 @@ fn member_join_blocker(
             that learner first";
         return Some(why.to_owned());
     }
-    let JoinTargetMember { report, serves_metrics, .. } = match host.says.get(&member.id) {
+    let JoinTargetMember { report, serves_metrics, .. } = match target.says.get(&member.id) {
         Some(Ok(details)) => details,
         Some(Err(why)) => {
             return Some(format!(
@@ -129,7 +129,7 @@ fn member_join_blocker(
         ));
     }
     version_join_blocker(desired, &report.version)
-        .or_else(|| peer_access_problem(desired, host, member))
+        .or_else(|| peer_access_problem(desired, target, member))
 }
 
 fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {
@@ -165,8 +165,8 @@ fn is_loopback_url(url: &str) -> bool {
 
 /// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
 /// in the whole cluster.
-fn capacity_problem(desired: &Desired, host: &JoinTargetCluster) -> Option<String> {
-    let details = || host.says.values().flatten();
+fn capacity_problem(desired: &Desired, target: &JoinTargetCluster) -> Option<String> {
+    let details = || target.says.values().flatten();
     let is_explicit = desired.options.quota_backend_bytes.is_some();
     if !is_explicit && details().any(|it| it.quota.is_none()) {
         let why = "the existing members do not report their backend quota. Set \

@@ -10,23 +10,23 @@ use crate::{
 pub(super) fn client_access_problem(
     desired: &Desired,
     endpoints: &[String],
-    host: &JoinTargetCluster,
+    target: &JoinTargetCluster,
 ) -> Option<String> {
     let has_certificates = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
     let is_plaintext = endpoints.iter().any(|url| !url.trim().starts_with("https://"));
-    let why = if host.authenticates && !host.access.is_root {
+    let why = if target.authenticates && !target.access.is_root {
         "authentication is enabled in that cluster, and the operator has no credentials with the \
          root role. Set spec.bootstrap.join.secretRef to a Secret with the credentials of a user \
          with that role (username and password, or a client certificate). Alternatively, run \
          `etcdctl auth disable`"
-    } else if host.authenticates && !has_certificates {
+    } else if target.authenticates && !has_certificates {
         "authentication is enabled in that cluster, so the operator needs a client certificate to \
          log in to the new members. Set spec.tls.clientCertificates to true"
-    } else if host.access.issues_jwt == Some(true) && !issues_jwt(desired) {
+    } else if target.access.issues_jwt == Some(true) && !issues_jwt(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
          --auth-token flag to spec.options.flags, and mount the same key in the new members"
-    } else if host.access.issues_jwt == Some(false) && issues_jwt(desired) {
+    } else if target.access.issues_jwt == Some(false) && issues_jwt(desired) {
         "the existing members issue simple tokens, which the new members would reject. Remove \
          auth-token from spec.options.flags until the existing members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
@@ -48,7 +48,7 @@ fn issues_jwt(desired: &Desired) -> bool {
 /// Returns why a new member could not connect to `member`, worded to follow "member NAME".
 pub(super) fn peer_access_problem(
     desired: &Desired,
-    host: &JoinTargetCluster,
+    target: &JoinTargetCluster,
     member: &Member,
 ) -> Option<String> {
     let identity = &desired.identity;
@@ -72,13 +72,13 @@ pub(super) fn peer_access_problem(
         None => {}
     }
     let url = member.peer_urls.join(", ");
-    Some(match host.access.peer_problems.get(&member.id)? {
+    Some(match target.access.peer_problems.get(&member.id)? {
         PeerTlsProblem::Untrusted(why) => format!(
             "presents a certificate at {url} that the new members would reject ({why}). Put the \
              certificate's CA into peer-ca.crt of the Secret in spec.bootstrap.join.secretRef, and \
              check that the certificate is valid for that host"
         ),
-        PeerTlsProblem::Rejected if host.access.has_peer_ca_key => format!(
+        PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
             "rejects a peer certificate signed with peer-ca.key at {url}. Put the CA from the \
              member's --peer-trusted-ca-file into the Secret in spec.bootstrap.join.secretRef. \
              Also run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"

@@ -86,20 +86,20 @@ pub(super) fn treat_outage_as_first_start(
         .with_rule(names::BEGIN)
 }
 
-fn wait_for_initial_members(desired: &Desired, observed: &Observed, wanted: u32) -> Waiting {
+fn wait_for_initial_members(desired: &Desired, observed: &Observed, initial_size: u32) -> Waiting {
     let answering = observed.reports.values().filter(|report| report.is_ok()).count();
-    Waiting::FirstMembers { answering, wanted, trouble: first_pod_problem(desired, observed) }
+    Waiting::FirstMembers { answering, wanted: initial_size, trouble: first_pod_problem(desired, observed) }
 }
 
 /// Finishes a bootstrap that an earlier operator release began, in which members create their own data directories.
-fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, first: u32) -> Plan {
+fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, initial_size: u32) -> Plan {
     let ids: BTreeMap<u32, u64> =
-        (0..first).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
+        (0..initial_size).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
     Plan {
         config: Some(member_config::bootstrap_config_files(desired, &ids)),
-        replicas: Some(first),
-        protected_voters: first,
-        ..Plan::wait(wait_for_initial_members(desired, observed, first))
+        replicas: Some(initial_size),
+        protected_voters: initial_size,
+        ..Plan::wait(wait_for_initial_members(desired, observed, initial_size))
     }
 }
 

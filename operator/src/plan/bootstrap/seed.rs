@@ -119,10 +119,10 @@ pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedS
 
 fn delete_seed_pods<'a>(
     seeds: impl Iterator<Item = (&'a u32, &'a SeedPodView)>,
-    how: SeedDeletion,
+    mode: SeedDeletion,
 ) -> Option<SeedStep> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
-    (!pods.is_empty()).then_some(SeedStep::Delete { pods, how })
+    (!pods.is_empty()).then_some(SeedStep::Delete { pods, how: mode })
 }
 
 struct SeedPlanner<'a> {
@@ -255,20 +255,20 @@ impl SeedPlanner<'_> {
 }
 
 /// Whether the scheduler's message `why` is about volumes, and the spec names a StorageClass other than the PVC's `class`.
-fn may_be_wrong_storage_class(class: &str, wanted: Option<&str>, why: &str) -> bool {
-    wanted.is_some_and(|it| it != class) && why.to_lowercase().contains("volume")
+fn may_be_wrong_storage_class(pvc_class: &str, desired_class: Option<&str>, scheduler_message: &str) -> bool {
+    desired_class.is_some_and(|it| it != pvc_class) && scheduler_message.to_lowercase().contains("volume")
 }
 
 /// If the scheduler's message `why` reports an unbound PVC, returns advice that names the StorageClass to check. `why`
 /// alone does not help the user, because it is the same for a missing StorageClass and for a slow provisioner.
-fn unbound_claim_message(claim: &str, class: Option<&str>, why: &str) -> Option<String> {
+fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
         None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
             PersistentVolume".to_owned(),
     };
-    why.contains("unbound immediate PersistentVolumeClaims")
-        .then(|| format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {why}"))
+    pod_message.contains("unbound immediate PersistentVolumeClaims")
+        .then(|| format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {pod_message}"))
 }
 
 #[cfg(test)]
