@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Gate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
-/// How many log entries a member may be behind and still count as caught up. etcd rejects the promotion of a learner
-/// that has less than 90 % of the leader's index, so this limit avoids sending such requests.
+/// How many log entries a member may be behind the leader and still count as caught up.
+///
+/// Waiting for a learner to catch up avoids promotions that etcd would reject. etcd requires 90 % of the leader's
+/// index.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
@@ -60,8 +62,10 @@ impl<'a> Cluster<'a> {
         self.members.iter().map(|(ordinal, member)| (*ordinal, member.id)).collect()
     }
 
-    /// Returns the ordinals of the members that have started at least once. These members must never restart without
-    /// their data. A learner is included once it passes its startup probe, because it may then be promoted at any time.
+    /// Returns the ordinals of the members that have started at least once. They may have voted, so they must never
+    /// restart without their data.
+    ///
+    /// A learner counts as started once it passes its startup probe, because it may then be promoted at any time.
     pub(super) fn started_ordinals(&self) -> BTreeSet<u32> {
         let members = self.members.iter();
         let started = members.filter(|(ordinal, member)| {
@@ -72,8 +76,8 @@ impl<'a> Cluster<'a> {
         started.map(|(ordinal, _)| *ordinal).collect()
     }
 
-    /// Whether `member` is a voter whose volume is recorded in the status. Such a member has data and may have voted,
-    /// even if it is an initial member that etcd still lists as unstarted.
+    /// Whether `member` is a voter whose volume is recorded in the status. The record proves that the member has run,
+    /// and so may have voted. etcd's member list is less reliable: it may still show an initial member as unstarted.
     pub(super) fn is_voter_with_recorded_volume(&self, member: &Member) -> bool {
         !member.learner
             && self.observed.member_status_by_id(member.id).is_some_and(|it| it.volume.is_some())

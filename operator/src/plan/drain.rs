@@ -57,8 +57,10 @@ impl Plan {
     }
 }
 
-/// Whether the client Service's selector must include the serving label, to take one pod out of the Service. Requires
-/// that all pods and the pod template have the label, because any pod without it would drop out too.
+/// Whether the client Service must select pods by their serving label, so that a pod being drained gets no traffic.
+///
+/// False until all pods and the pod template have that label. Otherwise the selector would also exclude unlabelled
+/// pods.
 pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
     let pods = || observed.pods.values();
     template_has_serving_label(observed)

@@ -26,7 +26,7 @@ const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 pub(crate) enum EffectiveSpec {
     /// The settings that the StatefulSet and the ConfigMap already have.
     Applied,
-    /// The current spec.
+    /// The user's latest spec, including all pending edits.
     Pending,
     /// The current spec, except for the etcd version: members stay on the given release.
     PendingOn(EtcdRelease),
@@ -45,9 +45,10 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
 }
 
-/// Whether the StatefulSet keeps its pod template, because all or part of a spec edit is postponed. If only the etcd
-/// version is postponed ([`EffectiveSpec::PendingOn`]), the controller applies the rest by planning with the old
-/// version.
+/// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
+///
+/// Also true if only a change of the etcd version is postponed ([`EffectiveSpec::PendingOn`]). To apply the other
+/// edits, the controller then plans with a copy of the spec that has the old version.
 pub(super) fn keeps_current_pod_template(
     desired: &Desired,
     observed: &Observed,
@@ -85,13 +86,14 @@ fn release_before_version_change(desired: &Desired, observed: &Observed) -> Opti
     Some(EtcdRelease { version, image })
 }
 
-/// Returns the etcd versions that the status records for the members that this operator runs. `status.version` cannot
-/// be the only source: it includes external members, and is unset after a deleted cluster's volumes are adopted.
+/// Returns the etcd versions that the status records for the members that this operator runs.
 fn recorded_versions(desired: &Desired, observed: &Observed) -> Vec<EtcdVersion> {
     let status = &observed.status;
     let ours =
         status.members.iter().filter(|it| desired.identity.ordinal_of_name(&it.name).is_some());
     let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
+    // `status.version` is only an extra source. It also covers external members, and is unset after the volumes of a
+    // deleted cluster are adopted.
     let overall = status.version.iter().filter(|_| !has_external);
     let versions = ours.filter_map(|it| it.version.as_ref()).chain(overall);
     versions.filter_map(|it| it.parse().ok()).collect()
@@ -143,8 +145,8 @@ fn is_pod_unable_to_start(pod: &PodView, now: Timestamp) -> bool {
     !pod.running && is_late && !is_starting && !has_lost_data
 }
 
-/// Whether a voter runs but has never become ready, although the cluster has quorum. A bad spec edit typically stalls a
-/// rollout in this state.
+/// Whether a voter's pod has run for `POD_START_TIMEOUT` without becoming ready, although the cluster has quorum. This
+/// is the typical symptom of a bad spec edit during a rollout.
 fn is_stuck_unready(desired: &Desired, observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let name = desired.identity.member_name(ordinal);
     let is_voter = observed.status.members.iter().any(|it| it.name == name && !it.learner);

@@ -31,12 +31,16 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Determines each voter's health from its own status report.
+    /// Determines which voters in `members` are healthy. A healthy voter serves reads, reports the same leader as the
+    /// rest of the cluster, and is not corrupt.
     #[must_use]
     pub fn new(observed: &Observed, members: &[Member]) -> Self {
         let leader = observed.leader();
+        // Knowing the leader is not enough. After a partition heals, a voter may receive the leader's heartbeats while
+        // its own messages still wait for a TCP retransmission (seen for 14 s on 3.5.21).
         let staying = serving_members(observed);
         let ids = members.iter().filter(|member| !member.learner).map(|member| member.id);
+        // A `NOSPACE` alarm is ignored, because every member reports it.
         let is_healthy = |id: u64| {
             observed.report_by_id(id).is_some_and(|report| agrees_on_leader(report, leader))
                 && staying.contains(&id)
@@ -138,12 +142,7 @@ impl Gate {
     }
 }
 
-/// Whether the member reports the same leader as the rest of the cluster. A `NOSPACE` alarm is ignored, because every
-/// member reports it.
-///
-/// A healthy voter must also serve reads (see `serving_members`), because knowing the leader is not enough. After a
-/// partition heals, a voter may receive the leader's heartbeats while its own messages still wait for a TCP
-/// retransmission (seen for 14 s on 3.5.21).
+/// Whether the member reports the same leader as the rest of the cluster.
 fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool {
     report.leader.is_some() && report.leader == leader
 }

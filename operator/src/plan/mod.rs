@@ -86,7 +86,7 @@ pub struct Plan {
     pub action: Option<Action>,
     /// Whether the live pod template is kept instead of being updated.
     pub keeps_template: bool,
-    /// Whether new PVCs get the size in the spec, although the PVCs that they replace are larger.
+    /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
     pub shrinks_volumes: bool,
     /// The action that would be taken if the cluster were not paused.
     pub on_hold: Option<Action>,
@@ -132,7 +132,8 @@ pub fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     if desired.paused { paused_plan(plan) } else { plan }
 }
 
-/// Strips `plan` for a paused cluster: keeps only what the status reports, and the tasks that do not affect members.
+/// Removes from `plan` everything that must not run while the cluster is paused. Keeps the information for the status,
+/// and the tasks that do not affect members.
 fn paused_plan(plan: Plan) -> Plan {
     Plan {
         tasks: plan.tasks.into_iter().filter(|task| !task.affects_members()).collect(),
@@ -175,8 +176,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, unless the plan already has a step. This
-/// lets a spec edit by the user reach a restored member that fails to start.
+/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore that has no other step to take. If the
+/// restored member fails to start, the user can thus fix the spec and have the pod recreated from it.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -185,7 +186,8 @@ fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Tim
     plan.with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
 }
 
-/// Plans normal operation. If an in-place restore is pending, its reason for waiting takes precedence.
+/// Plans the next step while no in-place restore is running. If a requested restore cannot start yet, the plan reports
+/// why, in place of any other reason to wait.
 fn plan_normal_operation(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let plan = plan_for_membership_state(desired, observed, now);
     match restore::in_place::pending_restore_wait_reason(desired, observed) {
@@ -206,7 +208,8 @@ fn plan_for_membership_state(desired: &Desired, observed: &Observed, now: Timest
     }
 }
 
-/// Plans for a cluster whose membership cannot be read without etcd credentials. Only Kubernetes-side repairs are made.
+/// Plans the next step when etcd requires a login and the operator cannot log in. The member list is unknown then, so
+/// only pods and volumes are repaired.
 fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     Plan::wait(Waiting::LoginRequired)
         .with_action_and_rule(rules::repair_without_quorum(desired, observed, now))

@@ -39,7 +39,7 @@ impl fmt::Display for Precondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::IsTooMany(_) => {
-                f.write_str("spec.size is unchanged and the other members keep their volumes")
+                f.write_str("spec.size is unchanged and no other member's PVC is being deleted")
             }
             Self::IsLost(..) => f.write_str("the member's data is still lost"),
             Self::IsDismissed(_) => {
@@ -47,10 +47,10 @@ impl fmt::Display for Precondition {
             }
             Self::OthersAnswer(_) => f.write_str("the other members still answer"),
             Self::KeepsVolume(_) => f.write_str("the member's PVC is not being deleted"),
-            Self::LacksClaim(_) => f.write_str("the member has no new PVC"),
+            Self::LacksClaim(_) => f.write_str("the member still has no usable PVC"),
             Self::IsOpen(node) => write!(f, "node {node} accepts new pods"),
             Self::MayBeMade(_) => f.write_str("Kubernetes would admit the member's new pod"),
-            Self::MayStop => f.write_str("all members keep their volumes"),
+            Self::MayStop => f.write_str("no member's PVC is being deleted"),
             Self::MakesRoom => f.write_str("the in-place restore is still requested"),
         }
     }
@@ -99,8 +99,10 @@ impl Action {
     }
 }
 
-/// Returns what to confirm with the API server before adding a learner: that each responding member with no usable PVC
-/// in the cache really has none. Otherwise a stale cache could make the operator replace an intact member.
+/// Returns the preconditions for adding a learner.
+///
+/// The cache may show a responding member without a usable PVC. The API server must confirm each such case, because a
+/// stale cache could make the operator replace an intact member.
 fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
@@ -111,14 +113,14 @@ fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
     serving.map(precondition).collect()
 }
 
-/// Returns what must still be true right before a pod is restarted. For example, the node of a running pod must not be
-/// cordoned. Only a restart for a quorum recovery skips the check of the node.
+/// Returns what must still be true right before a pod is restarted, for example that its node is not cordoned.
 fn restart_preconditions(
     ordinal: u32,
     why: RestartReason,
     observed: &Observed,
 ) -> Vec<Option<Precondition>> {
     let (pod, is_outdated) = (observed.pods.get(&ordinal), why.can_be_postponed());
+    // A quorum recovery restarts the pod even if its node is cordoned.
     let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);

@@ -172,8 +172,8 @@ pub(super) fn next_step(
     (settled, None)
 }
 
-/// Returns the first repair action that is safe without quorum, with the name of its rule. If there is none, returns a
-/// volume expansion, which is always safe.
+/// Returns the first repair action that is safe without quorum, and the name of the rule that proposed it. A pending
+/// volume expansion is also safe, and has the lowest priority.
 pub(super) fn repair_without_quorum(
     desired: &Desired,
     observed: &Observed,

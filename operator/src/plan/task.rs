@@ -16,7 +16,7 @@ pub enum Task {
         name: String,
         why: BackupReason,
     },
-    /// Create the log archiver pod, which streams every write to the backup store.
+    /// Create the continuous backup pod, which streams every etcd write to the backup store.
     Follow {
         pod: String,
     },
@@ -68,7 +68,7 @@ pub enum BackupReason {
     Log(Timestamp),
     /// The backup precedes a change of etcd's minor version.
     Upgrade,
-    /// The backup precedes the removal of the original members of a joined cluster.
+    /// The backup precedes the removal of the external members (those that this operator does not run).
     Removal,
     /// The backup precedes an in-place restore from this source.
     Restore(Box<RestoreSource>),

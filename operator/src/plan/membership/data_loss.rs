@@ -54,9 +54,10 @@ impl fmt::Display for DataLoss {
 }
 
 impl DataLoss {
-    /// Whether this kind of loss proves that the member once had data, even if etcd lists the member as unstarted. Such
-    /// a member must be replaced, even if it is a learner. It has lost log entries that it acknowledged, so it cannot
-    /// restart under the same ID.
+    /// Whether this evidence (a lost or corrupt log, or a corrupt database) proves that the member once had data.
+    ///
+    /// Such a member has lost log entries that it acknowledged, so it cannot restart under the same ID. It must be
+    /// replaced, even if it is a learner or etcd lists it as unstarted.
     pub(in crate::plan) fn proves_member_had_data(self) -> bool {
         let causes = [ExitCause::LogLost, ExitCause::LogCorrupt, ExitCause::DatabaseCorrupt];
         matches!(self, Self::Said(cause) if causes.contains(&cause))
@@ -110,8 +111,9 @@ pub(in crate::plan) fn detect_data_loss(
     }
 }
 
-/// Whether the cluster has quorum and no member runs a later etcd minor version than `pod`. If so, a "version too old"
-/// error in `pod` cannot be caused by a newer peer, and must come from the data on the pod's volume.
+/// Whether `pod` runs the newest etcd minor version in the cluster. False without quorum.
+///
+/// A "version too old" error in such a pod must come from the data on its volume, because no peer is newer.
 fn runs_newest_minor_release(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
@@ -145,12 +147,9 @@ pub(in crate::plan) fn is_crash_looping(pod: &PodView) -> bool {
 }
 
 /// Whether the pod's volume is pinned to a node that no longer exists.
-///
-/// Uses `ClaimView::home` if the operator has permission to read PVs and Nodes. Otherwise, checks whether the
-/// scheduler's message (reworded in Kubernetes 1.33) says that volume affinity rules out every node. An unreachable
-/// node is not mistaken for a deleted one: the message blames that node's taint, not volume affinity.
 fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     let Some(text) = pod.trouble.as_deref() else { return false };
+    // `home` is known only if the operator has permission to read PVs and Nodes.
     match claim.map(|claim| claim.home) {
         Some(VolumeReachability::Gone) => return true,
         Some(VolumeReachability::There) => return false,
@@ -159,6 +158,8 @@ fn is_volume_unmountable(pod: &PodView, claim: Option<&ClaimView>) -> bool {
     if text.contains("bound to non-existent persistentvolume") {
         return true;
     }
+    // Check whether the scheduler's message (reworded in Kubernetes 1.33) rules out every node for volume affinity. A
+    // node that is only unreachable does not match, because the message blames its taint instead.
     let nodes = text.split_once("0/").and_then(|(_, rest)| rest.split(' ').next());
     [
         " node(s) had volume node affinity conflict",

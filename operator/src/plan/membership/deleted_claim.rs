@@ -37,9 +37,9 @@ pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) ->
     Some(member.name.clone())
 }
 
-/// Whether the PVC with the member's data was deleted. Either that PVC is terminating, or the member still serves
-/// although the PVC is missing or was replaced. A replacement is recognized by its UID or, if the status records no UID
-/// yet, by being unbound.
+/// Whether the PVC with the member's data was deleted. There are two signs:
+/// - That PVC is terminating.
+/// - The member still serves, but its PVC is missing or was recreated.
 pub(super) fn is_claim_deleted(
     observed: &Observed,
     ordinal: u32,
@@ -52,6 +52,7 @@ pub(super) fn is_claim_deleted(
     match (observed.claims.get(&ordinal), known) {
         (Some(claim), _) if claim.terminating && is_mounted() => true,
         (Some(claim), Some(known)) if claim.uid == *known => claim.terminating,
+        // The status has no UID to compare yet. An unbound PVC under a serving member must have been recreated.
         (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
         _ => serves,
     }

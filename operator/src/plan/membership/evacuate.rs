@@ -52,10 +52,11 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_voter_to_replace(cluster).is_some()
 }
 
-/// Whether to add a learner beyond the desired size, to replace a voter whose PVC was deleted. The cluster may have one
-/// extra member per such voter. Unresponsive voters count too, because their PVCs may also have been deleted.
+/// Whether a learner beyond the desired size is needed to replace a voter whose PVC was deleted. The cluster may have
+/// one extra member per such voter.
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    // Includes unresponsive voters, because their PVCs may also have been deleted.
     let may_go = cluster.voters().filter(|it| !serves_from_intact_claim(cluster, *it)).count();
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
@@ -117,9 +118,10 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Returns `action` unchanged, unless it restarts a pod whose PVC was deleted and would so destroy the member's data.
-/// If that pod's container is stopped and has an outdated image, returns an action that updates the image in place.
-/// Otherwise returns a reason to wait.
+/// Prevents the restart of a pod whose PVC was deleted, because that would destroy the member's data.
+///
+/// Any other `action` is returned unchanged. The restart becomes an in-place image update if the container is stopped
+/// and its image is outdated. In all other cases, the restart becomes a reason to wait.
 pub(in crate::plan) fn block_data_losing_restart(
     desired: &Desired,
     observed: &Observed,
@@ -147,7 +149,7 @@ pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) ->
     manual_repair_advice(desired, observed).or_else(replaceable)
 }
 
-/// A container that has restarted this often is assumed to need a new pod.
+/// After this many container restarts, the operator assumes that only recreating the pod can repair the member.
 const MAX_CONTAINER_RESTARTS: u32 = 3;
 
 /// Returns advice for the user if a member whose PVC was deleted needs a restart before its replacement can join. The

@@ -1,8 +1,10 @@
 //! Reports external members (those that this operator does not run), and removes them when the user approves.
 //!
-//! Invariants: external members count towards quorum, and no other rule touches them. After this cluster
-//! [joins](crate::plan::bootstrap::join) them, they remain a majority until the user approves their removal. They
-//! therefore keep serving if the managed members are partitioned away or the EtcdCluster is deleted.
+//! Invariants:
+//! - External members count towards quorum, and no other rule touches them.
+//! - When an EtcdCluster [joins](crate::plan::bootstrap::join) an existing etcd cluster, the external members keep
+//!   their majority until the user approves their removal. They can therefore keep serving if they lose contact with
+//!   the operator's members, or if the EtcdCluster is deleted.
 
 use super::{
     external_removal::{removal_command, voter_removal_approval},
@@ -27,8 +29,8 @@ pub(in crate::plan) fn do_externals_have_quorum(cluster: &Cluster<'_>) -> bool {
     healthy.count() >= quorum_size(cluster.gate.voter_count())
 }
 
-/// Whether one more managed voter would end the majority of the healthy external voters. Applies only if this cluster
-/// has joined an existing etcd cluster.
+/// Whether the healthy external voters would be short of a majority if the operator added one more voter of its own.
+/// Always false unless this EtcdCluster has joined an existing etcd cluster.
 pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> bool {
     let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     let is_guest =
@@ -36,20 +38,21 @@ pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> boo
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
-/// Delays the promotion that would end the external voters' majority, until the backup that precedes their removal is
-/// complete. Otherwise a failed backup would leave the cluster stuck with neither group of voters having its own
-/// quorum. The first promotion never waits, because the backup must be taken from a managed voter.
+/// Returns a reason to delay a promotion until the backup for removing the external members is complete.
+///
+/// Applies only to the promotion that would cost the external voters their majority. If the backup failed after that
+/// promotion, the removal would be stuck. Neither the external nor the managed voters would then have their own quorum.
 pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);
     let is_approved = externals_not_being_removed(cluster).next().is_none();
+    // The first promotion never waits, because the backup must be taken from a managed voter.
     let has_source = cluster.voters().next().is_some();
     removal_backup::wait_for_backup(cluster).filter(|_| ends_majority && is_approved && has_source)
 }
 
 /// Removes the next external member whose removal the user has approved. Unhealthy members go first and the leader
-/// last. A healthy member is removed only while all managed voters are healthy. If all external members are to be
-/// removed, a healthy one also stays until any resize has finished.
+/// last. A healthy member is removed only while all managed voters are healthy.
 pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
     let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
@@ -62,6 +65,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         return RuleOutcome::Settled;
     };
     let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
+    // If all external members are leaving, the healthy ones stay until any resize has finished.
     if is_healthy && externals_not_being_removed(cluster).next().is_none() && cluster.is_resizing()
     {
         return RuleOutcome::Settled;
@@ -93,8 +97,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     RuleOutcome::Act(Action::RemoveOther { id: member.id, name })
 }
 
-/// Returns a reason to postpone a scale-down to 0 if there are fewer external voters than managed voters. Only the
-/// external voters would remain, and they would hold too few copies of the data.
+/// Returns a reason to postpone a scale-down to 0 while the managed voters outnumber the external voters. For example,
+/// with three managed voters and one external voter, the scale-down would leave a single copy of the data.
 pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
@@ -116,8 +120,8 @@ pub(in crate::plan) fn have_externals_rebootstrapped(
     !observed.others.urls.is_empty() && ahead.next().is_some()
 }
 
-/// Returns a reason to delay a version change if an external member runs a different minor release than the spec names.
-/// The change would mix two releases, and members on the earlier one could then no longer restart.
+/// Returns a reason to delay a version change while an external member's minor version differs from the spec's. The
+/// cluster would otherwise run two minor versions, and members on the older version could no longer restart.
 pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let target = cluster.desired.version;
     let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_by_id(it.id));
@@ -150,9 +154,11 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// If this cluster joined external members that may still be serving on their own, returns advice to repair the network
-/// between the two groups. A quorum recovery would do harm instead: the external members would shut down as soon as
-/// they reconnected to the recovered cluster.
+/// Returns advice to check for a network partition between the operator's members and the external members. Applies
+/// only if this EtcdCluster has joined an existing etcd cluster, whose members may still be serving.
+///
+/// A quorum recovery would be harmful here: the external members would shut down once they reached the recovered
+/// cluster.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,
@@ -161,8 +167,8 @@ pub(in crate::plan) fn partition_advice(
         voter_removal_approval(identity, observed).filter(|_| observed.status.guest)?;
     let command = approval.kubectl_command(identity);
     let message = format!(
-        "the external members ({names}) may be serving without this operator's members, because \
-         of a network partition. Restore the network connection between the two groups. Only if \
+        "the external members ({names}) may still be serving, with a network partition between \
+         them and this EtcdCluster's pods. Restore the network connection between the two groups. Only if \
          you are certain that the external members will never start again, confirm their \
          permanent loss: {command}"
     );

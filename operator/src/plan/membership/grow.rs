@@ -24,9 +24,10 @@ const MEMBER_REMOVED_MESSAGE: &str = "the member has been permanently removed fr
 
 const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
-/// How long the first learner's promotion may be delayed so that a second learner can be added. etcd rejects a new
-/// member until the voters have been connected for 5 s. If it still rejects the learner after this timeout, more
-/// waiting would not help.
+/// How long the operator delays the first learner's promotion while it tries to add a second learner.
+///
+/// etcd rejects new members until the voters have been connected for 5 s. This timeout is well above that, so a
+/// rejection that outlasts it has another cause.
 const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
@@ -98,8 +99,8 @@ fn promote_learner_if_ready(
     }
 }
 
-/// How long the leader takes to notice that it cannot connect to a new learner. Until then, the leader's metrics may
-/// show the learner as reachable even if connections work only from the learner to the leader.
+/// How long the leader needs to detect that it cannot connect to a new learner. Before that, the leader's metrics are
+/// unreliable: an incoming connection from the learner is enough to show the learner as reachable.
 const PEER_DIAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// Returns a reason to delay a promotion if the leader may be unable to connect to the learner. The operator must check
@@ -161,13 +162,13 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
     !member.has_started() && was_removed && is_its_own
 }
 
-/// Promotes a running learner that does not serve clients yet, provided that the other voters are a quorum without it.
-/// This is safe, because the leader rejects the promotion of a learner that is not in sync.
+/// Promotes a learner that is running but does not serve clients yet. This is safe: the other voters must be a quorum
+/// without the learner, and the leader rejects the promotion if the learner is not in sync.
 ///
-/// Promoting early saves seven seconds when a learner catches up from a snapshot. A learner serves only after applying
-/// the log entry that publishes its URLs. If a snapshot replaces that entry, the learner must time out and publish
-/// again. Since 3.6, etcd sends a snapshot once the log has over 100 entries (`compactRaftLog` and
-/// `memorySnapshotCount` in etcd's `server.go`).
+/// Waiting for the learner to serve could cost seven seconds. A learner serves only after it applies the log entry that
+/// publishes its URLs. If it catches up from a snapshot, it can miss that entry, and must time out and publish again.
+/// This is common since etcd 3.6, which sends a snapshot once the log has over 100 entries (`compactRaftLog` and
+/// `memorySnapshotCount` in `server.go`).
 fn promote_unresponsive_learner(
     cluster: &Cluster<'_>,
     ordinal: u32,
@@ -200,13 +201,14 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     steps::add_learner(cluster).into_action()
 }
 
-/// Returns how many learners may exist at once: the lowest limit among the voters' etcd versions (1 if unknown). The
-/// target version of a planned downgrade counts too. After the downgrade, a member that replays the log could otherwise
-/// skip the second learner, and disagree with the other members about the membership.
+/// Returns how many learners may exist at once. Each etcd version has its own limit, and the lowest among the voters
+/// applies. The limit is 1 if a version is unknown or the cluster has external members.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
     if !cluster.others.is_empty() {
         return 1;
     }
+    // The target version of a downgrade counts too. When the older etcd replays the log, it could skip a learner that
+    // exceeds its limit, and then disagree with the other members about the membership.
     let back_to = desired.downgrade.as_ref().map(|it| it.to);
     let back_to = back_to.or_else(|| database_format::downgrade_target(cluster.observed));
     let of_voter = |member: &Member| {

@@ -1,7 +1,7 @@
-//! Holds back the removal of a joined cluster's original members until a backup is complete.
+//! Requires a complete backup before the external members (those that this operator does not run) are removed.
 //!
-//! Invariants: the backup is named after the time at which the operator saw the approval, and is created only after the
-//! status has recorded that time. A backup from before the approval therefore never counts.
+//! Invariants: only a backup taken after the user approved the removal counts. To ensure this, the status first records
+//! when the operator saw the approval. The backup is then created with that time in its name.
 
 use super::external_removal;
 use crate::{
@@ -40,7 +40,7 @@ pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Op
     is_missing.then_some(Task::BackUp { name, why: BackupReason::Removal })
 }
 
-/// Returns a reason to wait if an external member that may be serving must not be removed yet.
+/// Returns a reason to wait if removing the external members requires a backup that is not complete yet.
 pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let backup = backup_name(desired, observed);

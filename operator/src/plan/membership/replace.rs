@@ -1,8 +1,9 @@
-//! Replaces members that have lost their data: each is removed, then added again with an empty volume.
+//! Replaces members that have lost their data. The operator derives each step from the observed state alone:
 //!
-//! Every removal must pass the quorum safety gate. The ordinal then has no member, so its PVC is deleted (`shrink`), a
-//! learner is added (`grow`), and a pod that still mounts the old volume is restarted. Each stage can be derived from
-//! the observed state alone.
+//! 1. Remove the member from etcd, if enough healthy voters remain for quorum.
+//! 2. Delete its PVC (see `shrink`).
+//! 3. Add a learner with the same ordinal (see `grow`).
+//! 4. Restart the pod if it still mounts the old volume.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -101,12 +102,12 @@ pub(in crate::plan) fn restart_unusable_pod_without_quorum(
 }
 
 /// Whether a stuck pod will never get a volume, because its PVC is missing or was recreated after the pod was
-/// scheduled. The StatefulSet controller repairs neither case for an existing pod. Always false if the member responds:
-/// the pod is then running, even if the kubelet has not reported that yet.
+/// scheduled. The StatefulSet controller does not repair this while the pod exists.
 fn will_never_get_volume(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let pod = observed.pods.get(&ordinal).filter(|pod| is_pod_stuck_starting(pod, now));
     let claim = observed.claims.get(&ordinal);
     let has_no_volume = |pod| claim.is_none_or(|claim| was_recreated_after_scheduling(claim, pod));
+    // A member that responds is running, even if the kubelet has not reported that yet.
     observed.report_by_ordinal(ordinal).is_none() && pod.is_some_and(has_no_volume)
 }
 

@@ -56,8 +56,10 @@ pub(in crate::plan) fn replace_outdated_volumes(
     }
 }
 
-/// Whether to keep the extra member (beyond `spec.size`) that was added for replacing volumes. False once a voter has
-/// been down for long, because an even number of voters adds no fault tolerance.
+/// Whether to keep the extra member (beyond `spec.size`) that was added for replacing volumes.
+///
+/// False once a voter has been down for `DEAD_MEMBER_TIMEOUT`. The extra member does not help then: four voters, for
+/// example, tolerate no more failures than three.
 pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let is_down_for_long = |(ordinal, member): (u32, &Member)| {
         let status = cluster.observed.member_status_by_id(member.id);
@@ -103,8 +105,11 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
         && !evacuate::has_voter_on_deleted_pvc(cluster)
 }
 
-/// Whether something other than the maintenance window keeps the StatefulSet from being recreated. That may last, so the
-/// replacement must neither keep a spare member nor hide the reason from the status.
+/// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod
+/// template from a newer operator.
+///
+/// Such a block can last indefinitely. The volume replacement therefore gives up its spare member, and lets the status
+/// report the block instead.
 fn is_stateful_set_held(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)
@@ -124,9 +129,10 @@ fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> 
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
 
-/// Recreates the StatefulSet to change its immutable volume claim template. Does nothing while a spec edit is postponed
-/// or invalid, because only the StatefulSet then records the settings in use. Waits for the maintenance window, except
-/// to revert a StorageClass change, which replaces no volumes.
+/// Recreates the StatefulSet to change its immutable volume claim template.
+///
+/// Normally waits for the maintenance window. Reverting a StorageClass change does not wait, because it replaces no
+/// volumes.
 pub(in crate::plan) fn update_claim_template(
     cluster: &Cluster<'_>,
     now: Timestamp,
@@ -136,6 +142,7 @@ pub(in crate::plan) fn update_claim_template(
         && !maintenance::is_outside_maintenance_window(desired, now)
         && volumes::is_claim_template_outdated(desired, observed);
     let set = observed.stateful_set.as_ref().filter(|set| !set.terminating)?;
+    // While a spec edit is postponed or invalid, the StatefulSet is the only record of the settings in use.
     let is_safe = set.template.as_ref() == Some(&desired.template_hash)
         && desired.refused.is_none()
         && !is_stateful_set_held(cluster, now);

@@ -51,8 +51,8 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         None => {
             let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
             let why = format!(
-                "no voter is healthy enough to take over from the leader {name}, so the \
-                 scale-down cannot remove {name} yet"
+                "it cannot take over leadership, and neither can any other voter. The scale-down \
+                 cannot remove the leader {name} until one can"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
@@ -63,11 +63,12 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
 /// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
 ///
 /// An unreachable member is chosen instead in two cases:
-/// - Its ordinal is beyond the desired size.
-/// - Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
+/// 1. Its ordinal is beyond the desired size.
+/// 2. Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
-/// In the second case, returns a reason to wait until the member has been down for too long to be just rebooting.
+/// In case 2, returns a reason to wait until the member has been down for `DEAD_MEMBER_TIMEOUT`. Its node may only be
+/// rebooting.
 fn choose_member_to_remove<'a>(
     desired: &Desired,
     cluster: &Cluster<'a>,
@@ -113,8 +114,8 @@ fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
     cluster.gate.healthy_count() <= size
 }
 
-/// A PVC counts as created for a pod if it is at most this much older than the pod, or is newer than the pod. The
-/// tolerance is needed because the StatefulSet controller normally creates the PVC just before the pod.
+/// The longest expected time between the creation of a PVC and the creation of its pod. The StatefulSet controller
+/// creates the two in quick succession, so an older PVC is assumed to be left over from an earlier pod.
 const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Whether `claim` holds no data: it was created for `pod`, and that pod has never run. Deleting such a PVC is
@@ -125,10 +126,11 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     for_it && !pod.has_run() && !pod.terminating
 }
 
-/// Deletes the PVC of a removed member. The timing depends on the PVC's ordinal:
-/// - Above every member's ordinal: after the StatefulSet has begun to delete the PVC's pod.
-/// - In a gap between members, below the desired size: at once. The volume is freed when a new member fills the gap.
-/// - In a gap, but beyond the desired size: after all pods with higher ordinals are deleted.
+/// Deletes the PVC of a removed member. The timing depends on the PVC's ordinal. For example, with members 0, 2 and 4
+/// and a desired size of 3:
+/// - PVC 5 (above all members) is deleted once its pod is terminating or gone.
+/// - PVC 1 (below the desired size) is deleted immediately. Its volume is freed when a new member takes ordinal 1.
+/// - PVC 3 (beyond the desired size) is deleted only after member 4 and its pod are gone.
 pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(keep) = recover::retain_leftover_volume(cluster) {
         return RuleOutcome::Act(keep);

@@ -5,9 +5,7 @@
 use super::{external_removal, replace_volumes};
 use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
 
-/// Adds a learner at the lowest free ordinal. If that ordinal is above all members' ordinals, first waits until its old
-/// pod and PVC are gone. An ordinal between two members needs no such wait, because its old PVC disappears when its pod
-/// is restarted.
+/// Adds a learner at the lowest free ordinal. May first wait for a former member's pod and PVC to be deleted.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(waiting) = wait_if_external_voter_is_down(cluster) {
         return RuleOutcome::Wait(waiting);
@@ -15,6 +13,7 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     let ordinal = (0..).find(|o| !cluster.members.contains_key(o)).unwrap_or(0);
     let member = cluster.desired.identity.member_name(ordinal);
     let leftover = |what| RuleOutcome::Wait(Waiting::Leftovers { member, what });
+    // An ordinal between two members needs no wait: its old PVC disappears when its pod is restarted.
     let is_above = cluster.highest_ordinal().is_none_or(|highest| ordinal > highest);
     if cluster.observed.pods.contains_key(&ordinal) && is_above {
         return leftover("pod");
@@ -70,10 +69,12 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
         .max_by_key(|&(ordinal, id)| (stays(ordinal), applied(id), std::cmp::Reverse(ordinal)))
 }
 
-/// Returns a reason not to add a member yet if an external voter is down, because etcd would reject the addition. Only
-/// the user can repair or remove that voter. A voter is not down merely because the operator cannot reach it.
+/// Returns a reason not to add a member while an external voter is down, because etcd would reject the addition. Only
+/// the user can repair or remove that voter.
 fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
+    // Not answering the operator is not enough. The leader must have no connection to the voter either, or the user
+    // must have approved its removal.
     let is_down =
         |id| observed.others.unreached.contains(&id) || observed.others.dismissed.contains(&id);
     let mut voters = cluster.external_voters().map(|it| it.id);

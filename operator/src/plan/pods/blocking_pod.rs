@@ -1,11 +1,11 @@
 //! Deletes a stuck pod that keeps the StatefulSet from creating a member's pod.
 //!
-//! Invariants: the stuck pod belongs to no member, has never run, and never will, because its PVC is being deleted.
-//! Such pods exist because a StatefulSet also fills unused ordinals between members.
+//! For example, the members have ordinals 0 and 2, and pod 2 is missing. The StatefulSet also has a pod for the unused
+//! ordinal 1, which is pending because its PVC is terminating. The StatefulSet controller treats that PVC as an error
+//! and skips all higher ordinals (`createMissingPersistentVolumeClaims` in `stateful_pod_control.go`). Member 2
+//! therefore stays down. While it is down, etcd rejects the new member that would replace pod 1.
 //!
-//! The StatefulSet controller creates missing PVCs for a pending pod. A terminating PVC is an error, and the controller
-//! then skips all higher ordinals (`createMissingPersistentVolumeClaims` in its `stateful_pod_control.go`). A higher
-//! member that lost its pod stays down, and meanwhile etcd rejects the new member that would replace the stuck pod.
+//! Invariants: the deleted pod belongs to no member, has never run, and never will, because its PVC is being deleted.
 
 use std::collections::BTreeSet;
 

@@ -42,8 +42,8 @@ pub(in crate::plan) fn skip_backoff(
     restart::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
 }
 
-/// Makes the kubelet resync a pod that it first tried to start just before the pod's PVC was bound. The kubelet would
-/// otherwise wait 10 to 15 s (`backOffPeriod` in its `pod_workers.go`), but retries at once if the pod changes.
+/// Makes the kubelet retry a pod whose first start failed because the PVC was not bound yet. Any change to the pod
+/// triggers the retry. The kubelet would otherwise wait 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
 pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.
@@ -71,14 +71,14 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
         && age.is_some_and(|age| age >= VOLUME_BACKOFF_DETECTION_DELAY)
 }
 
-/// Whether a container ran normally, was killed, and now waits in restart back-off. The kubelet reports
-/// `CrashLoopBackOff` at least 10 s late. Back-off is therefore also assumed if the container has been down for much
-/// longer than the one second that a restart usually takes.
+/// Whether a container ran normally, was killed, and now waits in the kubelet's restart back-off.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
     let is_overdue = |finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY;
     let waits = match &pod.trouble {
         Some(_) => data_loss::is_crash_looping(pod),
+        // The kubelet reports `CrashLoopBackOff` at least 10 s late. A normal restart takes about one second, so a much
+        // longer downtime already indicates back-off.
         None => exit.finished.is_some_and(is_overdue),
     };
     let killed = SIGKILL_SIGTERM_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";

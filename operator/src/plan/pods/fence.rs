@@ -35,8 +35,10 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Keeps a fenced member stopped when its configuration file is rewritten during an outage. Copies the line that makes
-/// etcd exit from `live` to `updated`, unless the user has removed the member from the `fenced` annotation.
+/// Keeps a fenced member stopped when its configuration file is rewritten during an outage.
+///
+/// A fence is a line in that file that makes etcd exit. If the `live` file has this line and the `fenced` annotation
+/// still lists the member, returns `updated` with the line added.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,

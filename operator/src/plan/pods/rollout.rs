@@ -67,15 +67,19 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     restart_with_effective_template(desired, observed, *ordinal, now)
 }
 
-/// Whether the member's PVC is terminating and holds none of the member's data. A rollout must skip such a member.
-/// Otherwise every reconcile would plan a restart that is then rejected, and the member would never be replaced.
+/// Whether the member's PVC is terminating and holds none of the member's data.
+///
+/// Such a member needs to be replaced, so a rollout must skip it. A restart would fail its precondition that the PVC is
+/// not being deleted. It would be planned again in every reconcile, and block the replacement.
 fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
 }
 
-/// Whether recreating `pod` would be useful. False only if spec edits are postponed, the pod already has the
-/// StatefulSet's template and a matching configuration, and the user has not requested a restart.
+/// Whether recreating the outdated `pod` would achieve anything.
+///
+/// While spec edits are postponed, the new pod may be identical to the old one. A restart is then useful only if the
+/// pod is misconfigured, differs from the StatefulSet's template, or has a restart request from the user.
 fn would_restart_change_pod(
     desired: &Desired,
     observed: &Observed,
@@ -88,8 +92,8 @@ fn would_restart_change_pod(
         || !effective_spec::keeps_current_pod_template(desired, observed, now)
 }
 
-/// Restarts a broken member. Normally, first waits until the StatefulSet's pod template matches the spec. While spec
-/// edits are postponed, the template will not be updated, so the pod is restarted with the existing template.
+/// Restarts a broken member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
+/// template update is coming, so the member restarts with the existing template.
 fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
@@ -106,8 +110,8 @@ fn restart_with_effective_template(
     RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
 }
 
-/// Restarts a pod that is both outdated and broken, while the member list is unknown. A pod counts as broken if
-/// Kubernetes reports it as not running, or if it is unready and the outage has lasted a long time.
+/// Restarts a pod that is both outdated and broken, in a cluster without quorum. Broken means not running, or still
+/// unready after the outage has lasted `BROKEN_MEMBER_TIMEOUT`.
 pub(in crate::plan) fn restart_broken_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -190,8 +194,9 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns why a rollout cannot start yet. Either the operator was upgraded and restarts other clusters first, or
-/// external members block a change of the etcd version.
+/// Returns why a rollout cannot start yet. There are two reasons:
+/// - After an operator upgrade, clusters are restarted in turn, and this cluster's turn has not come.
+/// - External members block a change of the etcd version.
 fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let ahead = cluster.observed.release_waits.as_ref();
     let ahead = ahead.map(|ahead| {
@@ -230,9 +235,11 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
     !ready && quorum_loss::unavailable_since(&observed.status).is_some_and(is_long)
 }
 
-/// Returns a reason to wait if the rollout would downgrade etcd by a minor version before the databases are converted.
-/// The members would then fail to start. Spec validation can miss such a downgrade, because it relies on the status,
-/// which may not show yet that all members were upgraded.
+/// Returns a reason to delay a minor version downgrade until the databases are converted to the older format. The
+/// members would otherwise fail to start.
+///
+/// Spec validation alone is not enough, because it reads the current version from the status. Right after an upgrade,
+/// the status may still show the old version, so a return to that version does not look like a downgrade.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -255,8 +262,10 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
     ))
 }
 
-/// Returns a reason to delay a minor upgrade if the API server is rejecting the operator's writes. An upgrade must
-/// write the new etcd version to the PVCs, because a cluster that later adopts these PVCs checks that version.
+/// Returns a reason to delay a minor upgrade while the API server rejects the operator's writes.
+///
+/// The operator might then be unable to record the new etcd version on the PVCs. An EtcdCluster that later reuses these
+/// PVCs relies on that record for its version check.
 fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
@@ -265,8 +274,10 @@ fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
     leaves.then(|| format!("Kubernetes lets the operator {what}. The request was rejected: {why}"))
 }
 
-/// Checks that every voter is healthy, ready and caught up, as required before restarting or defragmenting a healthy
-/// member. Returns the first unmet condition as message text, such as "demo-1 is ready".
+/// Returns what to wait for before a healthy member may be restarted or defragmented. `None` if every voter is healthy,
+/// ready and caught up.
+///
+/// The text completes a sentence such as "demo-2 will be restarted once ...", for example with "demo-1 is ready".
 pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<String> {
     if let Some(id) = cluster.gate.unhealthy_voters().next() {
         let (name, why) = (cluster.member_name(id), cluster.unhealthy_reason(id));

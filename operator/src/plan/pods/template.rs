@@ -19,7 +19,7 @@ pub(super) fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetVie
     observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
 }
 
-/// Whether a restart is due only to the user's request, because the pod already matches the StatefulSet's template.
+/// Whether the user requested a restart of `pod`, and the pod already matches the StatefulSet's template.
 pub(super) fn is_manual_restart(observed: &Observed, pod: &PodView) -> bool {
     let set = synced_stateful_set(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)

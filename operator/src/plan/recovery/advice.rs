@@ -55,7 +55,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
             advice.message =
-                format!("{steps}. There is a second option, which loses more data. {}", capitalize(&advice.message));
+                format!("{steps}. The following alternative loses more data. {}", capitalize(&advice.message));
         }
         return advice;
     }
@@ -132,7 +132,7 @@ fn prepend_remove_externals_advice(
         let command = removal.kubectl_command(identity);
         advice.message = format!(
             "first confirm the permanent loss of the external members ({names}) with {command}. \
-             Then continue as follows. {}",
+             The next step works only after that. {}",
             capitalize(&advice.message)
         );
         advice.approvals.insert(0, removal);
@@ -148,9 +148,9 @@ pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back, save that member's data \
-         directory. Next, stop the external members permanently. Finally, delete any Service that \
-         routes their client URLs to this cluster. This status condition then shows the next \
+         log in to it. If the other voters cannot be brought back, take three steps. (1) Save that \
+         member's data directory. (2) Stop the external members permanently. (3) Delete any Service \
+         that routes their client URLs to this cluster. This status condition then shows the next \
          command",
         voter.name
     );
@@ -229,7 +229,8 @@ fn is_learner_data_newest(
     revision.is_some() && learner.revision > revision.max(stored)
 }
 
-/// Explains how to restore a learner's database file, which works whether or not the learner serves clients.
+/// Returns advice on how to restore the cluster from a learner's database file. The steps work even if the learner does
+/// not serve clients.
 fn learner_restore_advice(
     desired: &Desired,
     observed: &Observed,
@@ -260,7 +261,8 @@ fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> 
     )
 }
 
-/// Points to the volume of a former member, such as one that a quorum recovery dropped. It may hold the last copy.
+/// Returns a hint for the user that a former member's volume may hold the last copy of the data. For example, a quorum
+/// recovery leaves such volumes behind.
 fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
@@ -307,12 +309,13 @@ fn advice_without_survivor(
                 false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
             }
         ),
-        Some((_, steps)) if restore.is_none() => format!("no voter with data answers. However, \
-            {steps}"),
+        Some((_, steps)) if restore.is_none() => {
+            format!("no voter with data answers. One option remains: {steps}")
+        }
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back. If you cannot, {from_store}. A \
-                 learner's data can be restored instead, but is no newer. Details: {steps}"
+                "no voter with data answers. Bring one back. If you cannot, {from_store}. There is \
+                 an alternative, whose data is no newer: {steps}"
             )
         }
         Some((_, steps)) => format!(
@@ -370,7 +373,7 @@ fn advice_with_survivor(
         }
         (Some(revision), Some(stored)) => {
             let age = if revision > stored { "newer" } else { "older" };
-            format!(". Its revision {revision} is {age} than the backup store's {stored}")
+            format!(". Its revision {revision} is {age} than revision {stored} in the backup store")
         }
         (None, Some(stored)) => {
             format!(". Its revision is unknown, and the backup store has revision {stored}")
@@ -423,8 +426,8 @@ fn current_outage_restore_request(target: &str, observed: &Observed, now: Timest
     outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// Builds the `restore` annotation with which the user can restore the backup `target` during one specific outage.
-/// `outage` is a time within that outage. The request expires when the outage ends.
+/// Builds a `restore` annotation for `backup` that is valid during only one outage. `outage_time` identifies that
+/// outage, and can be any time within it.
 pub(in crate::plan) fn outage_restore_request(
     target: &str,
     observed: &Observed,

@@ -45,7 +45,8 @@ use crate::{
 /// most two seconds, so a member that is still leaderless must have started without the flag.
 const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-/// How long a recovery's surviving member may run without serving before it is assumed to lack `force-new-cluster`.
+/// How long a quorum recovery waits for the surviving member to serve requests. After that, the operator assumes that
+/// the member started without `force-new-cluster`, and restarts it.
 const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a quorum recovery gives the restarted surviving member to become leader and publish its member name.
@@ -119,9 +120,10 @@ fn advice_if_externals_may_be_running(desired: &Desired, observed: &Observed) ->
     partition.or_else(|| failed_voter_login_advice(observed))
 }
 
-/// Plans the next step of the quorum recovery in progress. Returns `None` if no member is configured with
-/// `force-new-cluster`. If that member has lost its data, the recovery is abandoned: this first waits until the status
-/// marks the user's approval as expired, and then returns `None`.
+/// Plans the next step of the quorum recovery in progress, or returns `None` if there is none.
+///
+/// The recovery is abandoned if the surviving member loses its data. The plan then only waits until the status marks
+/// the user's approval as expired.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = force_new_cluster_member(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -303,9 +305,11 @@ pub(in crate::plan) fn retain_deleted_volume(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Protects the next volume of a member that a quorum recovery dropped, so that the volume is not deleted. Skips
-/// terminating PVCs. Needed only if the first operator release began the recovery, because later releases protect these
-/// volumes beforehand.
+/// Returns an action that protects a dropped member's volume from deletion after a quorum recovery. Skips terminating
+/// PVCs.
+///
+/// Volumes are normally protected before the recovery. This fallback covers a recovery that was started by the
+/// operator's first release, which did not do that.
 pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {
@@ -324,9 +328,10 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
     Action::KeepVolume { ordinal, uid: claim.uid.clone(), volume }
 }
 
-/// Returns the members' configuration files during an outage, for use by any pod that is recreated. In existing files,
-/// the bootstrap flags are removed and the desired settings are applied. A file is rebuilt from the status instead if
-/// it is missing, is invalid or sets `force-new-cluster`.
+/// Returns the members' configuration files during an outage, for use by any pod that is recreated.
+///
+/// - A valid file loses its bootstrap flags and gets the desired settings.
+/// - A file that is missing, is invalid or sets `force-new-cluster` is rebuilt from the status.
 fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {

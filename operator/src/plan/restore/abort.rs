@@ -1,8 +1,9 @@
 //! Aborts an in-place restore whose first member does not start, and returns to the cluster's previous data.
 //!
-//! Invariants: a restore is aborted only at the user's request, and only while the restored member is not running. The
-//! old members start only after the restored member's pod is gone and the status records the abort. Both are required,
-//! because a stale cache can make a pod that was just created appear to be gone.
+//! Invariants:
+//! - A restore is aborted only at the user's request, and only while the restored member is not running.
+//! - The old members start only after the restored member's pod is gone and the status records the abort. A missing pod
+//!   alone is no proof, because the cache may not show a pod that was just created.
 
 use crate::{
     api::{RestorePhase, legacy_messages},
@@ -11,8 +12,10 @@ use crate::{
     validate::Desired,
 };
 
-/// The status message while a restore is being aborted. `legacy_messages::reports_restore_reverting` matches this text
-/// when the CRD lacks `status.restore`.
+/// The status message while a restore is being aborted.
+///
+/// Do not reword it. Older CRDs have no `status.restore`, so the operator detects the abort by this text (see
+/// `legacy_messages::reports_restore_reverting`).
 const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 

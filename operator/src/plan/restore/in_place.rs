@@ -107,17 +107,20 @@ fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
         && !observed.membership.is_quorum_confirmed()
 }
 
-/// Stops all members for an in-place restore. On a retry, after the restored member failed to start, also puts back the
-/// old cluster's configuration files. With those files in place, the user can still cancel the restore.
+/// Stops all members for an in-place restore.
 fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
+    // If an earlier attempt failed to start the restored member, put back the old cluster's configuration files. The
+    // user can then still cancel the restore.
     let is_retry = awaits_restored_member(desired, observed);
     let config = Some(recover::config_from_status(desired, observed))
         .filter(|it| is_retry && !it.is_empty());
     Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
 }
 
-/// Returns [`Precondition::MayStop`] if `plan` stops a cluster that has quorum in order to restore it. The precondition
-/// asks the API server to confirm that no PVC is being deleted, because the cache may not show that yet.
+/// Returns the precondition for stopping a cluster that has quorum for a restore, if `plan` does so.
+///
+/// Stopping a pod whose PVC is being deleted would destroy its data. The cache may not show the deletion yet, so
+/// [`Precondition::MayStop`] asks the API server.
 pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
@@ -167,14 +170,14 @@ pub(in crate::plan) fn ready_restore_source<'a>(
     (is_for_this && may).then_some(source)
 }
 
-/// Returns why the in-place restore cannot proceed, if anything blocks it. Some checks, such as the one for fenced
-/// members, matter only before the members are stopped. They are skipped once the members have stopped, because a
-/// failure would then restart the old cluster for no reason.
+/// Returns why the in-place restore cannot proceed, if anything blocks it.
 fn restore_blocked_reason(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
 ) -> Option<String> {
+    // Some checks matter only while the members run. Blocking the restore after they have stopped would restart the old
+    // cluster for no reason.
     let runs = observed.stateful_set_replicas() > 0;
     let refused = observed.refused_write.as_ref().filter(|_| runs);
     let refused =
@@ -251,16 +254,17 @@ pub(in crate::plan) fn pending_restore_wait_reason(
     Some(Waiting::RestorePending { why, fault })
 }
 
-/// Returns the ID of the restored cluster once it serves, while the status still has the old ID.
+/// Returns the new cluster ID after an in-place restore, if etcd already reports that ID but the status does not.
 pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
     let (expected, _) = lost_data::configured_restore_ids(desired, observed)?;
     (*cluster_id == expected).then_some(expected)
 }
 
-/// Returns a message that names a pod that must be gone before the restore can continue. A terminating pod may be stuck
-/// on a lost node, so the restore stops waiting for such pods once too few are left to form a quorum. Pod 0 is the
-/// exception: the restore needs its volume, and always waits for it.
+/// Returns a message that names the next pod that must be deleted before the restore can continue.
+///
+/// The restore always waits for pod 0, because it needs that pod's volume. Other terminating pods may be stuck on a
+/// lost node, so the restore waits for them only while the remaining pods could form a quorum.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());

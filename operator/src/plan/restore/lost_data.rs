@@ -1,9 +1,9 @@
-//! Handles data loss late in an in-place restore: the restored member loses its data before the status records the new
-//! cluster ID.
+//! Handles a member that loses its restored data before an in-place restore is finished, that is, before the status
+//! records the new cluster ID.
 //!
 //! The restore is not repeated automatically. The member may have accepted writes while the operator was down, and a
-//! second restore would silently undo them. Instead, the user must send a new request. That request contains the pod's
-//! creation time, so it is valid for only one retry.
+//! second restore would silently undo them. Instead, the user must request a retry. The request contains the creation
+//! time of the member's pod. A retry recreates that pod, so each request works only once.
 
 use jiff::Timestamp;
 
@@ -42,7 +42,8 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
     let advice = command.map(|command| format!(". To restore again: {command}"));
     let problem = format!(
-        "{member} lost its data after the restore, and any writes since then are lost{}",
+        "{member} was restored, but lost its data before the restore finished. Any writes to the \
+         restored data are lost{}",
         advice.collect::<String>()
     );
     Some(Plan {
@@ -106,9 +107,10 @@ fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == retry_request_time(observed, pod)
 }
 
-/// Returns the timestamp that the user must put in a request to retry the restore: the later of the pod's creation time
-/// and the start of the current outage. Clock skew can put the creation time before the outage, and a request with that
-/// time would seem to belong to an earlier outage.
+/// Returns the timestamp that the user must put in a request to retry the restore. This is normally the pod's creation
+/// time.
 fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+    // Clock skew can put the creation time before the outage. The request would then seem to belong to an earlier
+    // outage.
     Some(pod?.created?).max(outage_start(observed))
 }

@@ -122,7 +122,7 @@ pub(super) fn check_backup_fits(
     let quota = desired.options.effective_quota_bytes();
     if let Some(size) = source.size.filter(|size| *size >= quota) {
         return Some(format!(
-            "the backup needs {} MiB but the database quota is {} MiB. To make room, {}",
+            "the backup needs {} MiB but the database quota is {} MiB. To continue, {}",
             size >> 20,
             quota >> 20,
             desired.defaults.advice_for_raising_quota()

@@ -23,8 +23,8 @@ const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// retried for an hour. The limit also applies while the cluster is paused.
 const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// How far the outage start time in a restore request may differ from the one in the status. The two can differ because
-/// the operator may suggest the request to the user before the status records the outage.
+/// The tolerance for matching the timestamp in a restore request to the start of the current outage. The timestamp can
+/// be slightly early, because the operator may suggest the request before the status records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 pub(crate) fn current_restore_request_status(observed: &Observed) -> Option<&RestoreStatus> {
@@ -57,7 +57,7 @@ pub(crate) fn rejection_message(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "the request was made for one specific outage, and that outage is over".to_owned()
+            "the request was valid only during an outage that has now ended".to_owned()
         }
         _ if serves => {
             reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
@@ -123,7 +123,7 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("the restore was blocked for {minutes} minutes. Last blocker: {why}"));
+        return Some(format!("the restore was blocked for {minutes} minutes (last reason: {why})"));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
         format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())

@@ -59,11 +59,11 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
     })
 }
 
-/// Whether the restarts of a downgrade can proceed: every database must be converted to the older release's format.
+/// Whether every database has the older release's format, so that the members can be restarted for a downgrade.
 ///
-/// Until the pod template switches to the older release, every member must also respond. After the switch, an
-/// unresponsive member is assumed to be restarting. Quorum is not required then either, because a restart interrupts it
-/// in a cluster of one or two members.
+/// Before the rollout starts, every member must also respond. During the rollout, an unresponsive member is assumed to
+/// be restarting. Even quorum is not required then, because a cluster of one or two members loses quorum at each
+/// restart.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

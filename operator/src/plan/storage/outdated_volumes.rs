@@ -58,7 +58,8 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
     observed.claims.values().any(|it| is_oversized(desired, it))
 }
 
-/// Volumes shrink only if the database uses at most this percentage of the new quota, which leaves it room to grow.
+/// The largest database size at which volumes may shrink, as a percentage of the etcd quota that the smaller volume
+/// allows. The margin leaves the database room to grow.
 const MAX_QUOTA_PERCENT_FOR_SHRINK: i128 = 80;
 
 /// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.
@@ -95,8 +96,8 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
     })
 }
 
-/// Whether the volume claim template names a StorageClass that is neither in the spec nor in use. The user has then
-/// withdrawn a change of the StorageClass, perhaps because that class does not work.
+/// Whether the user has reverted a StorageClass change, for example because the new class does not work. The volume
+/// claim template then still names a class that neither the spec nor any bound PVC uses.
 pub(in crate::plan) fn is_storage_class_change_reverted(
     desired: &Desired,
     observed: &Observed,

@@ -39,19 +39,20 @@ pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> b
     expandable_claims(desired, observed).any(|(_, it)| it.capacity.as_ref().is_some_and(is_small))
 }
 
-/// Returns the bound PVCs that may be expanded. Skips PVCs that are moving to another StorageClass, as the old class
-/// often cannot expand volumes. During a `NOSPACE` alarm, which blocks that move, none is skipped.
+/// Returns the bound PVCs that may be expanded. Normally skips PVCs that will be replaced to change their StorageClass,
+/// because the old class often cannot expand volumes.
 fn expandable_claims<'a>(
     desired: &'a Desired,
     observed: &'a Observed,
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
+    // A `NOSPACE` alarm blocks the replacement, so every PVC may be expanded then.
     let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
     let stays =
         move |claim| is_full || !outdated_volumes::needs_storage_class_change(desired, claim);
     observed.claims.iter().filter(move |(_, claim)| claim.bound && stays(claim))
 }
 
-/// Reports a StorageClass or a smaller size in the spec for which the operator will not replace the volumes.
+/// Reports a spec edit that changes the StorageClass or shrinks the volumes, if the operator cannot apply that edit.
 pub(in crate::plan) fn reject_unsupported_storage_edit(
     desired: &Desired,
     observed: &Observed,
