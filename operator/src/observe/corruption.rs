@@ -24,8 +24,8 @@ struct KeyspaceHash {
     hash: u32,
 }
 
-/// Returns which members are corrupt. The members' data hashes are compared only during a CORRUPT alarm. The cached
-/// result of an earlier comparison is reused, unless it names a member that is no longer a voter.
+/// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. The result is cached, and
+/// computed again if it names a member that is no longer a voter.
 pub(super) async fn check_corruption(
     observed: &Observed,
     dial: &dyn Dial,

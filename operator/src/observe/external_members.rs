@@ -36,11 +36,13 @@ pub struct ExternalMembers {
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
-    /// Client URLs of running members at which the operator could not log in. Every login fails without quorum.
+    /// Client URLs where etcd responded but the login failed. The credentials may still be right, because a login needs
+    /// quorum.
     pub locked: BTreeSet<String>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
-    /// Whether the `remove-members` annotation also waives the backup before the removal.
+    /// Whether the user chose to remove external members without taking a backup first, by ending the `remove-members`
+    /// annotation with `/anyway`.
     pub skips_backup: bool,
     /// IDs of the learners and unresponsive external voters that the leader has no connection to.
     pub unreached: BTreeSet<u64>,
@@ -96,8 +98,7 @@ pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
 }
 
 impl ExternalMembers {
-    /// Collects the client URLs of members that this operator does not run, from the spec and status of `cluster`.
-    /// Collects none once the operator has left the etcd cluster: `spec.size` is 0 and its own members are all gone.
+    /// Builds the initial value from the spec and status of `cluster`, before any external member is queried.
     pub(crate) fn from_cluster(cluster: &EtcdCluster, observed: &Observed) -> Self {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
@@ -105,6 +106,7 @@ impl ExternalMembers {
             found: Err("the operator has not queried spec.bootstrap.join.endpoints yet".to_owned()),
         });
         let members = observed.status.members.iter();
+        // Once all of this operator's members have left the etcd cluster, no URL is queried any more.
         let has_left = cluster.spec.size == 0
             && members.clone().all(|it| !it.endpoints.is_empty())
             && observed.pods.is_empty()
@@ -135,20 +137,22 @@ impl ExternalMembers {
     }
 }
 
-/// Guesses whether an outdated CRD has dropped `status.guest`, the flag that says that this cluster joined an external
-/// one. Such a CRD also drops each member's `endpoints`. So this returns `true` if a majority of the voters in the
-/// status are external members without `endpoints`.
+/// Whether the API server seems to have pruned `status.guest` because the installed CRD is too old to have that field.
+/// The field records that this cluster joined an external one.
 pub(super) fn has_old_crd_dropped_guest_flag(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> bool {
     let voters = observed.status.members.iter().filter(|it| !it.learner).count();
     let external = observed.recorded_external_members(identity).filter(|it| !it.learner);
+    // The same CRD also lacks `members[].endpoints`, so look for a majority of external voters without endpoints.
     external.filter(|it| it.endpoints.is_empty()).count() >= quorum_size(voters)
 }
 
-/// Fetches the etcd status from each of `urls`. A member may have several URLs, so not every URL needs to respond. Once
-/// `members` different members have responded, the remaining URLs get only a short timeout.
+/// Fetches the etcd status from all `urls` concurrently.
+///
+/// A member may have several URLs, and one response per member is enough. So once `member_count` members have
+/// responded, the remaining requests get only a short timeout.
 pub(super) async fn fetch_external_statuses(
     urls: &BTreeSet<String>,
     member_count: usize,

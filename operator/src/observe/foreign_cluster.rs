@@ -8,8 +8,10 @@ use crate::{cluster::identity::ClusterIdentity, etcd::MemberStatusResponse};
 const FREE_PORTS_HINT: &str = "If the pods use hostNetwork, choose nodes on which ports 2379 to \
     2381 are free";
 
-/// Checks whether the observed member list came from an unrelated etcd cluster that answers at a pod's address. If so,
-/// discards that cluster's status reports. Returns `true` if any were discarded: the caller must then reread the list.
+/// Discards the status reports of an unrelated etcd cluster, if the observed member list came from that cluster. With
+/// `hostNetwork`, another etcd on the node can answer at a pod's address.
+///
+/// Returns `true` if any report was discarded. The caller must then read the member list again.
 pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
@@ -21,9 +23,10 @@ pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut
     discard_reports_where(observed, |_, report| report.cluster_id == foreign)
 }
 
-/// Discards a pod's status report if the pod's etcd has exited and the report has a foreign cluster ID. Such a report
-/// must come from an unrelated etcd on the same node. This check needs no member list, so it works even if the
-/// unrelated etcd has no leader.
+/// Discards status reports that came from an unrelated etcd on a pod's node (possible with `hostNetwork`).
+///
+/// A report is discarded if the pod's own etcd has exited and the cluster ID is not ours. This check needs no member
+/// list, so it works even if the unrelated etcd has no leader.
 pub(super) fn discard_reports_of_exited_pods(observed: &mut Observed) {
     let Some(recorded) = observed.status.cluster_id.clone() else { return };
     // After an in-place restore, the new cluster answers before the status has its ID.

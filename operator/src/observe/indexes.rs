@@ -30,7 +30,7 @@ pub(crate) struct ClusterUsers {
 }
 
 impl ClusterIndexes {
-    /// Indexes the current content of `caches`, for a caller that has no watches.
+    /// Builds the indexes once from the current content of `caches`. They do not follow later changes.
     pub(crate) fn from_current_objects(caches: &ObjectCaches) -> Self {
         Self {
             claims: IndexedStore::from_current_objects(&caches.claims, cluster_of_claim),
@@ -38,7 +38,8 @@ impl ClusterIndexes {
         }
     }
 
-    /// Returns the cluster's EtcdUsers that are within the limit. `None` until the cache has synced.
+    /// Returns the cluster's EtcdUsers, except those rejected for exceeding [`MAX_USERS_PER_CLUSTER`]. `None` until the
+    /// cache has synced.
     pub(crate) fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
         self.cluster_users(&identity.namespace, &identity.name).map(|users| users.accepted)
     }

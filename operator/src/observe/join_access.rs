@@ -148,7 +148,8 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
     }
 }
 
-/// Clears `status.join.authentication` in `observed` if the user has disabled etcd authentication since the join.
+/// Checks whether etcd authentication is still enabled after a join. If not, sets `observed.status.join.authentication`
+/// to `false`.
 pub(super) async fn forget_disabled_authentication(
     observed: &mut Observed,
     dial: &dyn Dial,

@@ -1,12 +1,11 @@
 //! Keeps one namespace from using the operator to join, and then take over, the etcd cluster of another namespace.
 //!
-//! The operator can reach every member, even through NetworkPolicies. So before it adds the first member to an existing
-//! cluster, it checks that each EtcdCluster of another namespace that has members there has given its consent. It finds
-//! those EtcdClusters by their members' peer URLs and reads them from the API server, so the check also covers
-//! clusters that another operator instance manages.
+//! The operator can reach every member, even through NetworkPolicies. So a join needs the approval of each EtcdCluster
+//! in another namespace that has members in the target. Those EtcdClusters are identified by their members' peer URLs.
+//! They are read from the API server, because another operator instance may manage them.
 //!
-//! Invariants: a cluster that already has a member in the target is never stopped. A message names another namespace's
-//! cluster only if the user's own endpoints name that namespace.
+//! Invariants: a join is never blocked after its first member was added. Error messages reveal the name of another
+//! namespace's cluster only if that namespace appears in the user's join endpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,9 +30,9 @@ use crate::{
 enum JoinDenied {
     #[error(
         "the target cluster belongs to an EtcdCluster in another namespace, whose owner must \
-         approve the join. If the annotation in the following command is already set, the owner \
-         must append `,{joiner}` to its value instead. To approve: `kubectl annotate etcdcluster \
-         {target} {ALLOW_JOIN_ANNOTATION}={joiner}`"
+         approve the join with an annotation. If that annotation already lists other clusters, \
+         append `,{joiner}` to its value. To approve: `kubectl annotate etcdcluster {target} \
+         {ALLOW_JOIN_ANNOTATION}={joiner}`"
     )]
     NoConsent { target: String, joiner: String },
     #[error(
@@ -48,15 +47,14 @@ enum JoinDenied {
     )]
     Unchecked,
     #[error(
-        "the operator does not allow the endpoint {endpoint}. If it is a Service in this \
-         namespace, write its host as SERVICE.{namespace}.svc. Otherwise ask the operator's \
-         administrator to add the host to --allowed-join-targets"
+        "the endpoint {endpoint} is not an allowed join target. For a Service in this namespace, \
+         write its host as SERVICE.{namespace}.svc. Otherwise ask the operator's administrator to \
+         add the host to --allowed-join-targets"
     )]
     EndpointNotAllowed { endpoint: String, namespace: String },
     #[error(
-        "the operator does not allow the peer URL of a member of the target cluster. Ask the \
-         operator's administrator to add the hosts from `etcdctl member list` to \
-         --allowed-join-targets"
+        "an existing member's peer URL is not an allowed join target. Ask the operator's \
+         administrator to add the hosts from `etcdctl member list` to --allowed-join-targets"
     )]
     PeerNotAllowed,
 }

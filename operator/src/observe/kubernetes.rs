@@ -44,13 +44,15 @@ pub(crate) struct KubernetesObserver<'a> {
     pub(crate) has_image: bool,
     /// How long a learner may take to catch up. After that, the planner removes it unless it is making progress.
     pub(crate) learner_timeout: SignedDuration,
-    /// Returns whether the operator just wrote an object (given as `KIND NAME`), so that the caches may not show it.
+    /// Returns whether the operator has just written the object `KIND NAME`, such as `Service demo`. Such an object may
+    /// not be in the caches yet.
     pub(crate) is_ours: &'a (dyn Fn(&str) -> bool + Sync),
 }
 
 impl KubernetesObserver<'_> {
-    /// Adds the state that is not in the caches to `objects`, such as name conflicts and rejected pods. Returns `true`
-    /// if member pods are missing for no known reason, that is, although a dry run shows that they could be created.
+    /// Adds the state that is not in the caches to `objects`, such as name conflicts and rejected pods.
+    ///
+    /// Returns `true` if member pods are missing although the API server would accept them.
     pub(crate) async fn add_uncached_state(
         &self,
         objects: &mut ClusterObjects,
@@ -104,8 +106,8 @@ impl KubernetesObserver<'_> {
         Ok(is_admitted)
     }
 
-    /// Whether the API server would admit the overdue pods, whose ordinals are in `missing`. All pods share a template,
-    /// so a dry run of creating one pod is enough. Records a rejection in `observed`.
+    /// Checks with a dry run whether the API server would accept the missing member pods. A rejection is recorded in
+    /// `observed`. Only one pod is tried, because all pods share a template.
     async fn can_create_missing_pods(
         &self,
         live: &LiveObjects,
@@ -138,8 +140,8 @@ impl KubernetesObserver<'_> {
 
 /// Rebuilds `status.members` from the annotations on the PVCs, after the status was lost.
 ///
-/// `approved` is the value of the user's `recover-quorum` annotation. It dates from an earlier outage, so it is marked
-/// as used and cannot start another recovery.
+/// Also marks `recovery_token`, the value of the `recover-quorum` annotation, as used. Otherwise the user's approval
+/// for an earlier outage could start another quorum recovery.
 fn rebuild_members_from_pvcs(
     identity: &ClusterIdentity,
     observed: &mut Observed,
@@ -194,7 +196,7 @@ fn has_pvcs_but_no_cluster_id(observed: &Observed) -> bool {
         && observed.claims.values().any(|claim| claim.first_seed.is_some())
 }
 
-/// Returns the names of seed pods that are missing although the operator has had time to create them.
+/// Returns the names of the seed pods (which initialize the volumes) that should exist by now but do not.
 fn missing_seed_pods(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -207,10 +207,10 @@ async fn fetch_status(
     answer
 }
 
-/// Reads the member list with a linearizable read from the leader, or else from another voter that sees a leader.
+/// Reads the member list with a linearizable read. Tries the leader first, then the other voters that see a leader.
 ///
-/// `needs_login` has the ordinals of members that reveal neither the list nor the leader without a login, as etcd after
-/// 3.5.27 and 3.6.8 does if authentication is enabled. These members are asked only whether there is a quorum.
+/// `needs_login` holds the ordinals of the members that demanded a login. They are asked only whether there is a
+/// quorum.
 async fn fetch_membership(
     observed: &Observed,
     needs_login: &[u32],
@@ -230,6 +230,7 @@ async fn fetch_membership(
             Err(error) => why = error.to_string(),
         }
     }
+    // With authentication enabled, etcd after 3.5.27 and 3.6.8 reveals neither members nor leader without a login.
     for pod in needs_login.iter().filter_map(|ordinal| observed.pods.get(ordinal)) {
         if let Ok(client) = connections.connect_to_pod(dial, pod).await
             && client.confirm_quorum().await.is_ok()

@@ -110,8 +110,8 @@ pub struct Observed {
     pub config: Option<BTreeMap<String, String>>,
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberStatusResponse, String>>,
-    /// The ID of a member that lost its data and then bootstrapped a separate, empty cluster (a split brain). The
-    /// status marks this member with `beganAgain`. The member's status response is left out of `reports`.
+    /// The ID of a member in split brain: it lost its data and then bootstrapped a separate, empty cluster. Read from
+    /// `status.members[].beganAgain`. The member's entry in `reports` is replaced by an error.
     pub second_cluster: Option<u64>,
     /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, DatabaseStatus>,
@@ -134,7 +134,8 @@ pub struct Observed {
     pub refused_pods: BTreeMap<u32, String>,
     /// A write that Kubernetes rejected, as the operation and the API server's message.
     pub refused_write: Option<(String, String)>,
-    /// After an operator upgrade: a message that says why this cluster's rolling restart waits for other clusters.
+    /// Why this cluster's rolling restart after an operator upgrade must wait for other clusters. `None` if it need not
+    /// wait.
     pub release_waits: Option<String>,
     /// etcd's member list, or the reason why it is unknown.
     pub membership: Membership,
@@ -144,10 +145,11 @@ pub struct Observed {
     pub join_denied: Option<String>,
     /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<UnownedObject>,
-    /// The last deleted EtcdCluster with this name that left PVCs behind. `None` once the user has chosen to adopt or
-    /// ignore those PVCs, and after this cluster has bootstrapped.
+    /// The most recently deleted EtcdCluster with this name whose PVCs still exist. `None` if the user has chosen to
+    /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
     pub earlier: Option<DeletedCluster>,
-    /// Deleted EtcdClusters with this name that left PVCs behind, except for the most recent one (see `earlier`).
+    /// Any older deleted EtcdClusters with this name whose PVCs still exist. The most recent one is in the field
+    /// `earlier`.
     pub still_earlier: Vec<DeletedCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
@@ -159,7 +161,7 @@ pub struct Observed {
     pub backups: Option<BackupsView>,
     /// The temporary cluster of a running drill (restore test).
     pub drill: Option<DrillCluster>,
-    /// Set only in the temporary cluster of a restore test (drill): the name of the EtcdBackup that is being tested.
+    /// The name of the EtcdBackup under test, if this cluster was created for a restore test (drill).
     pub proves: Option<String>,
     /// A leftover restore pod, if no restore is requested any more.
     pub unwanted_restore: Option<AgentPod>,
@@ -167,7 +169,8 @@ pub struct Observed {
     pub unwanted_follower: Option<LogArchiverPodView>,
     /// The state of the cluster's certificates, if it uses TLS.
     pub certificates: Option<CertificatesState>,
-    /// In the temporary cluster of a restore test: whether the restored data matches the backup, if just compared.
+    /// The result of comparing the restored data with the backup in a restore test (drill). Set only in the test's
+    /// temporary cluster, right after the comparison.
     pub compared: Option<DrillStatus>,
     /// The status as last written.
     pub status: EtcdClusterStatus,
@@ -234,14 +237,14 @@ pub struct PodView {
     pub peers: PeerListeners,
     /// Name of the ConfigMap with the CAs that the member trusts.
     pub accepted: Option<String>,
-    /// Whether the member accepts only TLS although its pod was created for plaintext. This happens when etcd starts
-    /// with a configuration file that was written for another pod template.
+    /// Whether etcd accepts only TLS although its pod is set up for plaintext. This happens if the pod started with a
+    /// configuration file meant for a different version of the pod template.
     pub misconfigured: bool,
     pub restart_asked: bool,
     /// Whether the whole pod is ready, so that the Service sends clients to it.
     pub is_served: bool,
-    /// The label `etcd.etcd.io/serving`, which is `false` while the pod is out of the client Service. `None` on pods
-    /// from earlier operator releases.
+    /// The value of the pod's `etcd.etcd.io/serving` label. The operator sets it to `false` to take the pod out of the
+    /// client Service. `None` on pods from earlier operator releases.
     pub serving_label: Option<bool>,
 }
 
@@ -295,28 +298,32 @@ pub struct ClaimView {
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The old data directory that an in-place restore replaces. Set only if its data has been backed up.
+    /// The name of a data directory that is left over from before an in-place restore. Set only if the directory was
+    /// backed up, so that the next restore may delete it.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
     /// The cluster and member whose data the PVC holds, according to its annotation.
     pub data_of: Option<MemberAnnotation>,
-    /// The cluster size and pod template hash at the time of bootstrap. `None` if the PVC was created later.
+    /// The annotation that records the cluster size and pod template hash at bootstrap. Only the PVCs of the initial
+    /// members have it.
     pub first_seed: Option<String>,
-    /// The `seed-limit` annotation: the reduced size to bootstrap with, because some initial members could not start.
+    /// The maximum number of initial members, from the `seed-limit` annotation. The operator sets it if some volumes
+    /// could not be initialized during bootstrap.
     pub seed_limit: Option<String>,
-    /// The StorageClass and size that the operator asked for when the PVC was created, unless it was resized since.
+    /// The StorageClass and size that the operator originally requested, as `CLASS/SIZE`. An admission webhook may have
+    /// changed the actual values. `None` after a resize.
     pub created_for: Option<String>,
 }
 
-/// How the operator keeps the data of a member that was dropped when the cluster was rebuilt after losing quorum.
+/// Which object is retained to preserve a former member's data: its PersistentVolume or its PVC. Applies to the members
+/// that a recovery from quorum loss removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DroppedMemberDataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
     Volume,
-    /// The PVC is kept. The operator would normally set the PersistentVolume's reclaim policy to `Retain` and delete
-    /// the PVC, but lacks permission to patch PersistentVolumes. The replacement member uses the same volume with a
-    /// different data directory.
+    /// The PVC itself is kept, and the replacement member uses a different data directory on it. This is the fallback
+    /// if the operator lacks permission to set the PersistentVolume's reclaim policy to `Retain`.
     Claim,
 }
 
@@ -350,9 +357,11 @@ pub struct StatefulSetView {
     pub owned: bool,
     /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
     pub rendering: u32,
-    /// Whether the restart annotation is in the pod template. If so, every pod inherits it and it triggers no restart.
+    /// Whether the pod template contains the annotation that requests a pod restart. If so, the operator ignores that
+    /// annotation on pods, because every new pod inherits it.
     pub asks_for_restarts: bool,
-    /// Whether the pod template has the label with which the operator takes a pod out of the client Service.
+    /// Whether the pod template has the `etcd.etcd.io/serving` label, which controls whether the client Service selects
+    /// a pod.
     pub has_serving_label: bool,
     /// The volume claim template.
     pub claim_template: Option<ClaimView>,
@@ -469,10 +478,10 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether the status lists an external voter, that is, one that this operator does not run.
+    /// Whether the status lists a voter that this operator does not run.
     ///
-    /// Exception: if no external member responds, the voters named in the `remove-members` annotation do not count. The
-    /// user has given up on them, and they are still listed only because removing them needs a quorum.
+    /// While no external member responds, voters whose removal the user has approved are ignored. They are still listed
+    /// only because removing them needs a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let mut urls = self.recorded_external_members(identity).flat_map(|it| &it.endpoints);

@@ -31,8 +31,8 @@ pub(super) fn pvcs_of_same_name_clusters<'a>(
     })
 }
 
-/// Returns the name prefix (`data-UID`) of the PVCs that belong to the cluster `uid`. The prefix cannot be derived from
-/// `uid`, because PVCs that were adopted from a deleted cluster still have that cluster's UID in their names.
+/// Looks up the name prefix (`data-UID`) of the PVCs of the EtcdCluster with this `uid`. The UID in the prefix can
+/// differ from `uid`: a PVC that was adopted from a deleted cluster keeps its name.
 pub(super) fn claim_prefix_for_uid(
     claims: &ClaimIndex,
     identity: &ClusterIdentity,

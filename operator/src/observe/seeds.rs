@@ -35,7 +35,8 @@ pub struct SeedPodView {
     pub member: Option<u64>,
     /// Whether the data directory exists, according to the readiness probe or to etcd's metrics.
     pub has_data: bool,
-    /// The etcd cluster ID and the PVC UID that this bootstrap pod was created for, from its annotation.
+    /// The annotation that records which etcd cluster ID and PVC UID the pod was created for. If either changes, the
+    /// pod is replaced.
     pub inputs: Option<String>,
     /// Why the seed pod failed. Seed pods are never restarted.
     pub failure: Option<String>,
@@ -62,8 +63,7 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     let stripped = || {
         format!(
             "the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an admission \
-             policy. Exempt the pods named *-seed from that policy. These pods initialize the \
-             members' volumes"
+             policy. Exempt the volume initialization pods (named *-seed) from that policy"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);
@@ -82,9 +82,10 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     }
 }
 
-/// Reads the etcd metrics of each running seed (bootstrap) pod, and sets `has_data` if they show that the data is on
-/// disk. The metrics show this up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
-/// keeps the value that was derived from the pod's readiness.
+/// Sets `has_data` for each running seed pod (a pod that creates a data directory), based on etcd's metrics.
+///
+/// The metrics show the data up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
+/// is left unchanged.
 pub(super) async fn probe_seeded_data_dirs(
     seeds: &mut BTreeMap<u32, SeedPodView>,
     dial: &dyn Dial,

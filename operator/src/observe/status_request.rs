@@ -10,8 +10,10 @@ use crate::{
 /// Timeout for a member's status, including a reconnect. It bounds how quickly the operator detects an outage.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The lower bound of the status timeout for a member that was last seen unhealthy. That timeout is ten times the
-/// latency of the slowest healthy member. It is kept short so that a starting learner does not delay every reconcile.
+/// The minimum timeout of a status request to a member that was last seen unhealthy.
+///
+/// Such a member gets ten times the latency of the slowest healthy member, but at least this long. With the full
+/// timeout, a starting learner would delay every reconcile.
 pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,8 +26,8 @@ pub(super) enum StatusError {
     )]
     LoginRejected,
     #[error(
-        "the etcd login with the password from spec.bootstrap.join.secretRef timed out. The member \
-         probably has no quorum, or too little CPU"
+        "the etcd login timed out (using the password from spec.bootstrap.join.secretRef). The \
+         member probably has no quorum, or too little CPU"
     )]
     LoginTimedOut,
     #[error("request timed out")]
@@ -35,7 +37,8 @@ pub(super) enum StatusError {
 }
 
 impl StatusError {
-    /// Converts a status request's error. If etcd demands a login and the login had timed out, reports the timeout.
+    /// Converts the error of a status request, given the outcome of the preceding login. After a login timeout, "login
+    /// required" is only a symptom, so it becomes `LoginTimedOut`.
     pub(super) fn from_call_and_login(error: EtcdCallError, login: LoginOutcome) -> Self {
         match (error, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,

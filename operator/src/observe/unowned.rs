@@ -92,8 +92,10 @@ impl OtherOperatorResources {
     }
 }
 
-/// Detects whether another operator manages or has managed this EtcdCluster. If so, this operator must not write the
-/// status: the write would drop the other operator's spec fields.
+/// Detects whether a different etcd operator manages or has managed this EtcdCluster.
+///
+/// If so, this operator must not write to the object, not even to its status. The API server would prune the spec
+/// fields that only the other operator defines.
 pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,
@@ -129,8 +131,10 @@ pub struct DeletedCluster {
     pub claims: Vec<String>,
 }
 
-/// Finds objects of other owners that have a name that the cluster needs. `is_ours` takes a string `KIND NAME` and
-/// returns whether the operator has just written that object, in which case the caches may not show it yet.
+/// Finds name conflicts: objects that have a name that the cluster needs, but belong to another owner.
+///
+/// `was_just_written` recognizes the operator's own objects that are not in the caches yet. Its argument is the kind
+/// and name, such as `Service demo`.
 pub async fn find_unowned_objects(
     kube: &Client,
     desired: &Desired,
@@ -159,8 +163,8 @@ pub async fn find_unowned_objects(
     Ok([set, config, peers, clients, budget, policy].into_iter().flatten().collect())
 }
 
-/// Finds pods that have the name of a `missing` member pod but belong to another owner. The StatefulSet cannot create
-/// the member pod while its name is taken. Tools that restore a namespace leave such pods behind.
+/// Finds pods of other owners that have taken the name of a missing member pod. The StatefulSet cannot create the
+/// member pod while its name is taken. Tools that restore a namespace leave such pods behind.
 pub async fn find_unowned_pods(
     kube: &Client,
     identity: &ClusterIdentity,
@@ -242,8 +246,7 @@ fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> b
         && owner.name == identity.name
 }
 
-/// Returns the deleted EtcdClusters that had this name and left PVCs behind, newest first. PVCs are grouped into
-/// clusters by name prefix (`data-UID`). A group stays together even if a later cluster adopted only part of it.
+/// Returns the deleted EtcdClusters that had this name and left PVCs behind, newest first.
 #[must_use]
 pub(super) fn find_deleted_predecessors(
     claims: &ClaimIndex,
@@ -256,6 +259,7 @@ pub(super) fn find_deleted_predecessors(
     let mut clusters: Vec<(String, DeletedCluster)> = Vec::new();
     for (volumes, claim) in kept {
         let Some(uid) = claim.labels().get(CLUSTER_UID_LABEL).cloned() else { continue };
+        // Group by name prefix (`data-UID`), so that PVCs stay together even if a later cluster adopted only some.
         match clusters.iter_mut().find(|(name, _)| *name == volumes) {
             Some((_, cluster)) => cluster.claims.push(claim.name_any()),
             None => {

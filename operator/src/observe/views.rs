@@ -113,9 +113,8 @@ pub(super) fn unschedulable_message(status: &PodStatus) -> Option<String> {
     })
 }
 
-/// Returns when the running etcd container became unready. Returns `None` if only the node controller or a sidecar made
-/// the pod unready, or if the pod was already unready when the container started. The kubelet sets both of those
-/// timestamps, so clock skew does not affect the comparison.
+/// Returns when the running etcd container changed from ready to unready. Returns `None` if the container is ready,
+/// even if the node controller or a sidecar has made the pod unready.
 fn readiness_lost_at(
     status: Option<&PodStatus>,
     container: Option<&ContainerStatus>,
@@ -126,6 +125,8 @@ fn readiness_lost_at(
     let unready = ready.filter(|ready| ready.status == "False");
     let since = unready.and_then(|ready| ready.last_transition_time.as_ref());
     let started = state.and_then(|state| state.running.as_ref()?.started_at.as_ref());
+    // Ignore a pod that was already unready when the container started. The kubelet sets both timestamps, so clock skew
+    // does not affect the comparison.
     since.zip(started).filter(|(since, started)| since.0 > started.0).map(|(since, _)| since.0)
 }
 
@@ -174,12 +175,12 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
     }
 }
 
-/// Summarizes, for the planner, a PVC that another cluster left behind. In the result, `owned` is true if the PVC has
-/// any owner reference, because Kubernetes will then delete the PVC together with its owner.
+/// Builds the [`ClaimView`] of a PVC that another cluster left behind.
 pub(super) fn leftover_claim_view(
     claim: &PersistentVolumeClaim,
     identity: &ClusterIdentity,
 ) -> ClaimView {
+    // Any owner counts, because Kubernetes will delete the PVC together with that owner.
     ClaimView { owned: !claim.owner_references().is_empty(), ..claim_view(claim, identity) }
 }
 

@@ -53,7 +53,8 @@ pub enum Action {
         uid: String,
         why: RestartReason,
     },
-    /// Patch the image of a stopped pod in place. Its PVC is terminating, so recreating the pod would lose the data.
+    /// Patch the image of a stopped pod in place. Used when the PVC is terminating: deleting the pod would let
+    /// Kubernetes delete the PVC and its data.
     UpdateImage {
         ordinal: u32,
         uid: String,
@@ -69,7 +70,7 @@ pub enum Action {
         uid: String,
         size: String,
     },
-    /// Retain a member's PersistentVolume before a recovery or restore drops the member and deletes its PVC.
+    /// Retain a member's PersistentVolume, so that the data survives when a quorum recovery or restore deletes the PVC.
     KeepVolume {
         ordinal: u32,
         uid: String,
@@ -131,7 +132,7 @@ pub enum RestartReason {
     Standoff,
     /// The member trusts only CAs whose private keys are lost.
     Locked,
-    /// The pod's member was removed and has bootstrapped an empty cluster.
+    /// The pod still serves a separate, empty cluster (a split brain) after its member was removed from the real one.
     #[deprecated = "never planned: members can no longer bootstrap a cluster"]
     SecondCluster,
 }
@@ -143,11 +144,13 @@ pub enum RemovalReason {
     ScaleDown,
     /// The learner did not start or catch up in time. It is added again afterwards.
     LearnerLate,
-    /// The learner started with the ID of the previous member at its ordinal. The operator adds the learner again.
+    /// The learner read a stale member list and took the ID of a removed member. The operator removes the learner and
+    /// adds it again.
     LearnerMisled,
-    /// The member's data is lost. It is added again afterwards.
+    /// The member's data is lost. The operator removes the member and then adds it again.
     DataLost(DataLoss),
-    /// The member's PVC has another StorageClass or a larger size than the spec. It is added again afterwards.
+    /// The member's PVC has the wrong StorageClass or is larger than the spec asks for. The member is removed, and then
+    /// added again with a new PVC.
     VolumeOutdated,
 }
 
@@ -252,7 +255,7 @@ impl fmt::Display for RestartReason {
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
             }
-            Self::Locked => "the member trusts only CAs whose private keys are lost",
+            Self::Locked => "the member must load a new CA, because the old CAs' private keys are lost",
             #[expect(deprecated)]
             Self::SecondCluster => {
                 "the member was removed, but its pod still serves a separate, \

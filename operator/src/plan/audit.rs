@@ -23,7 +23,7 @@ pub enum AuditFinding {
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum { id: u64, left: usize, voters: usize },
     /// The plan scales the StatefulSet below a member's ordinal.
-    #[error("scaling to {replicas} pods would leave member {ordinal} without a pod")]
+    #[error("scaling to {replicas} pods would leave the member with ordinal {ordinal} without a pod")]
     PodsBelowMembers { replicas: u32, ordinal: u32 },
     /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
     #[error("the plan sets initial-cluster-state: new for an already bootstrapped cluster")]
@@ -39,8 +39,7 @@ pub enum AuditFinding {
     LeaderRestarted(u32),
     /// The plan restarts a pod whose UID differs from the observed one.
     #[error(
-        "the plan restarts member {0} but names the wrong pod: the UID differs from that of the \
-         member's current pod"
+        "the plan restarts member {0} using a pod UID that does not match the member's current pod"
     )]
     UnseenPod(u32),
     /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
@@ -48,14 +47,12 @@ pub enum AuditFinding {
     Promotion { id: u64, left: usize, voters: usize },
     /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
     #[error(
-        "the plan removes member {0:x} as having lost its data, but the member responds and has \
-         its volume"
+        "the plan removes member {0:x} for data loss, although the member responds and still has its volume"
     )]
     Unproven(u64),
     /// The plan removes a responsive member before its replacement has the data.
     #[error(
-        "removing healthy member {id:x} would leave {left} copies of the data instead of the \
-         desired {wanted}"
+        "removing healthy member {id:x} would leave only {left} of the desired {wanted} copies of the data"
     )]
     Copies { id: u64, left: u32, wanted: u32 },
     /// The plan deletes a pod whose terminating PVC holds a member's data.
@@ -76,9 +73,11 @@ pub enum AuditFinding {
     /// The plan removes an external member without the user's approval.
     #[error("the plan removes external member {0:x} without the user's approval")]
     NotDismissed(u64),
-    /// The plan promotes a learner, without approval, although the external members would lose their majority.
+    /// The plan promotes a learner, after which the external voters are no longer a majority. The user has not approved
+    /// that.
     #[error(
-        "promoting learner {0:x} would leave the external members without a quorum of their own"
+        "promoting learner {0:x} would take the voting majority away from the external members \
+         without the user's approval"
     )]
     TakesTheMajority(u64),
     /// The plan deletes the PVC of a current member.
@@ -144,8 +143,10 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
     }
 }
 
-/// Whether `action` is a safe restart of a member that trusts only CAs whose private keys are lost. The restart is safe
-/// if every other pod is ready or already trusts the current CAs.
+/// Whether `action` is a permitted restart after the loss of the CA private keys.
+///
+/// A member that trusts only the lost CAs must restart to load a new CA. Members restart one at a time, so every other
+/// pod must be ready or already trust the current CAs.
 fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -218,7 +219,8 @@ fn check_promotion(observed: &Observed, plan: &Plan) -> Option<AuditFinding> {
     (2 * left <= voters).then_some(AuditFinding::Promotion { id, left, voters })
 }
 
-/// Checks that the plan removes an external member, or ends the external members' majority, only with user approval.
+/// Checks that the user has approved an action that affects external members. Two actions need approval: removing an
+/// external member, and a promotion after which the external voters are no longer a majority.
 fn check_external_members(
     desired: &Desired,
     observed: &Observed,
@@ -315,8 +317,8 @@ fn check_enough_data_copies(
     (left < wanted).then_some(AuditFinding::Copies { id, left, wanted })
 }
 
-/// Checks that the plan deletes no pod whose PVC is terminating and holds a member's data. The PVC and the data would
-/// disappear with the pod. A pod that never ran is exempt, because it cannot be scheduled with a terminating PVC.
+/// Checks that no pod deletion in the plan destroys a member's data. That would happen if the pod's PVC is terminating,
+/// because Kubernetes deletes such a PVC as soon as the pod is gone.
 fn check_pod_deletions(
     desired: &Desired,
     observed: &Observed,
@@ -340,6 +342,7 @@ fn check_pod_deletion(
 ) -> Option<AuditFinding> {
     let claim = observed.claims.get(&ordinal).filter(|it| it.terminating)?;
     let pod = observed.pods.get(&ordinal)?;
+    // A pod that never ran may be deleted, because it cannot be scheduled with a terminating PVC.
     if !pod.running && pod.last_exit.is_none() {
         return None;
     }
@@ -355,9 +358,7 @@ fn check_pod_deletion(
     has_data.then_some(AuditFinding::DataGoesWithPod(ordinal))
 }
 
-/// Checks that the membership does not change while a member runs with `force-new-cluster`. There is one exception: the
-/// member's PVC was deleted. A restart to clear the flag would then lose the member's data, so the member has to be
-/// replaced instead.
+/// Checks that the membership does not change while a member runs with `force-new-cluster`.
 fn check_action_during_recovery(
     desired: &Desired,
     observed: &Observed,
@@ -366,6 +367,8 @@ fn check_action_during_recovery(
 ) -> Option<AuditFinding> {
     let runs = members.iter().any(|member| {
         let ordinal = desired.identity.ordinal_of_member(&member.peer_urls);
+        // A member whose PVC was deleted is exempt. Restarting it to clear the flag would lose its data, so it has to
+        // be replaced instead.
         member.name.contains(".recovery-")
             && ordinal.is_none_or(|it| has_original_pvc(observed, it, member.id))
     });

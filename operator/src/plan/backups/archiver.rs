@@ -18,21 +18,22 @@ use crate::{
 /// unreachable and the pod is force-deleted. This is safe, because two archivers can run at once without harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// How old an archiver pod must be before it is recreated because its cloud workload identity was not injected.
+/// How long the operator waits before it recreates a log archiver pod that lacks its cloud workload identity.
 const ARCHIVER_RECREATE_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
-/// How long the archiver gets to become ready after a full backup. The configured upload interval is added to this.
+/// How long the log archiver pod may take to become ready after a full backup, in addition to its upload interval.
 const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// How many full backups in a row the log archiver (the pod that streams writes to the backup store) may request before
-/// further backups are delayed. On a busy cluster, the archiver needs two backups to catch up.
+/// How many full backups in a row the log archiver may request before back-off starts. On a busy cluster, the archiver
+/// needs two backups to catch up with the writes.
 const MAX_IMMEDIATE_BACKUPS: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
-/// Only backups within this period lengthen the back-off between the full backups that the log archiver requests.
+/// How far back the log archiver's full backups are counted when computing the delay before the next one.
 const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
-/// If the archiver streams writes for this long after a full backup, that backup is left out of the back-off count.
+/// How long the log archiver must stream writes after a full backup for that backup to count as useful. Useful backups
+/// do not increase the delay before the next one.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 pub(in crate::plan) fn archiver_task(
@@ -74,9 +75,11 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Estimates when the log archiver (the continuous backup pod) asked for a full backup, in case the request was lost
-/// with a replaced pod. An archiver that stays unready despite quorum is assumed to have been waiting for a backup
-/// since it became unready. Returns `None` for any other archiver, or if a backup was taken since then.
+/// Estimates since when the log archiver has been waiting for a full backup.
+///
+/// The archiver's request for a backup can be lost when its pod is replaced. So if the pod stays unready while etcd has
+/// quorum, this returns the time at which the pod became unready. Returns `None` otherwise, or if a backup was taken
+/// since then.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -120,9 +123,10 @@ fn request_full_backup(
     Some(Task::BackUp { name, why: BackupReason::Log(requested_at) })
 }
 
-/// Whether the log archiver may still resume from the backup `latest`, and so needs no new one. True if the backup
-/// began at or after `requested`, the time of the archiver's request. Also true if the backup completed so recently
-/// that the archiver has not had time to become ready.
+/// Whether the `latest` full backup may be enough for the log archiver to resume streaming.
+///
+/// That is the case if the backup began at or after the archiver's request. A backup that has only just completed also
+/// counts, because the archiver needs time to try it.
 fn may_resume_from_latest_backup(
     backups: &BackupsView,
     latest: &LatestBackup,

@@ -57,8 +57,8 @@ fn stop_restore_task(observed: &Observed) -> Option<Task> {
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
 }
 
-/// Returns the task that discards restored data that is damaged, or that a cancelled `@latest` restore left behind. If
-/// the data stayed on the PVC, the next restore of the same backup would reuse it instead of downloading again.
+/// Returns the task that discards unusable restored data, so that the next restore downloads the backup again. The data
+/// is unusable if it is damaged, or if it is left over from a cancelled restore of the latest state (`@latest`).
 fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<Task> {
     let claim = observed.claims.get(&0)?;
     let is_useless = match &observed.membership {

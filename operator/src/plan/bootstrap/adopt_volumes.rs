@@ -1,7 +1,7 @@
 //! Adopts the PVCs left behind by a deleted cluster with the same name, one at a time.
 //!
-//! Invariants: no member starts before all PVCs are adopted. Until the status lists the members, the PVCs define the
-//! membership. The user's approval to adopt cannot be reused, because a PVC belongs to only one cluster at a time.
+//! Invariants: no member starts before all PVCs are adopted. Until the status lists the members, the membership is read
+//! from the PVCs. The user's approval works only once, because an adopted PVC no longer belongs to the deleted cluster.
 
 use crate::{
     api::version::{EtcdVersion, RunningVersions},
@@ -19,7 +19,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    let waiting = wait("the PVCs are being adopted one at a time".to_owned());
+    let waiting = wait("adoption is in progress, one PVC at a time".to_owned());
     Some(Plan { restoring: Some(step), ..waiting })
 }
 

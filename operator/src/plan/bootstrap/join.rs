@@ -17,13 +17,16 @@ use crate::{
     validate::Desired,
 };
 
-/// The oldest etcd 3.5 patch release that can join an existing cluster. While joining, a learner may have to wait for
-/// the user to approve its promotion. In older releases a learner passes the readiness probe, so during that wait the
-/// client Service would send it requests that it cannot serve.
+/// The lowest etcd 3.5 patch version that new members may run when they join an existing cluster.
+///
+/// In older versions a learner passes the readiness probe, and so receives client requests that it cannot serve. That
+/// can last long in a join, because the learner's promotion may need the user's approval.
 const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
-/// The error message if the operator cannot read an external voter's metrics. Only the leader's metrics show whether
-/// the leader can reach a new learner, and any voter may become the leader, so every voter's metrics are required.
+/// The error message if the operator cannot read an external voter's metrics.
+///
+/// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
+/// may become the leader, so all voters must serve metrics.
 pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "The operator cannot read /metrics at \
     that member's client URL, but needs the metrics to promote a learner safely. Run the member \
     without --listen-client-http-urls";
@@ -62,8 +65,9 @@ fn join_blocker(
     let EtcdVersion { major, minor, patch } = desired.version;
     if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
         return Some(format!(
-            "set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or later. With earlier releases, \
-             clients are routed to learners that cannot serve them"
+            "the requested etcd version reports learners as ready, so clients would reach members \
+             that cannot serve them. To join, set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or \
+             later"
         ));
     }
     let of_members = target.members.iter().find_map(|member| {
@@ -73,7 +77,7 @@ fn join_blocker(
     of_members.or_else(|| capacity_problem(desired, target))
 }
 
-/// Returns why `member` prevents the join, worded to follow "member NAME".
+/// Returns why `member` prevents the join, for example "has no leader". The caller prepends "member NAME".
 fn member_join_blocker(
     desired: &Desired,
     target: &JoinTargetCluster,

@@ -27,8 +27,9 @@ pub(super) fn client_access_problem(
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
          --auth-token flag to spec.options.flags, and mount the same key in the new members"
     } else if target.access.issues_jwt == Some(false) && issues_jwt(desired) {
-        "the existing members issue simple tokens, which the new members would reject. Remove \
-         auth-token from spec.options.flags until the existing members have left"
+        "the existing members issue simple tokens (--auth-token=simple), but the new members \
+         would accept only JWTs. Remove auth-token from spec.options.flags until the existing \
+         members have left"
     } else if is_plaintext && !desired.allows_plaintext() {
         "the existing cluster's clients connect without TLS, which the new members would reject. \
          Set spec.tls.mode to Preferred until all clients use TLS"
@@ -45,7 +46,7 @@ fn issues_jwt(desired: &Desired) -> bool {
         .any(|(name, value)| name.trim().ends_with("auth-token") && value.trim().starts_with("jwt"))
 }
 
-/// Returns why a new member could not connect to `member`, worded to follow "member NAME".
+/// Returns why a new member could not connect to `member`. The caller prepends "member NAME" to the text.
 pub(super) fn peer_access_problem(
     desired: &Desired,
     target: &JoinTargetCluster,
@@ -64,9 +65,9 @@ pub(super) fn peer_access_problem(
         }
         Some(url) => {
             return Some(format!(
-                "has a peer URL that uses TLS ({url}). Set spec.bootstrap.join.secretRef to a \
-                 Secret with the members' peer CA as peer-ca.crt. If you have the CA's private \
-                 key, add it as peer-ca.key"
+                "has a peer URL that uses TLS ({url}), so the new members need the peer CA. Set \
+                 spec.bootstrap.join.secretRef to a Secret with the members' peer CA as \
+                 peer-ca.crt. If you have the CA's private key, add it as peer-ca.key"
             ));
         }
         None => {}
@@ -79,9 +80,10 @@ pub(super) fn peer_access_problem(
              check that the certificate is valid for that host"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
-            "rejects a peer certificate signed with peer-ca.key at {url}. Put the CA from the \
-             member's --peer-trusted-ca-file into the Secret in spec.bootstrap.join.secretRef. \
-             Also run the member without --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
+            "rejects a peer certificate at {url} that the operator signed with peer-ca.key. Check \
+             that the Secret in spec.bootstrap.join.secretRef holds the CA from the member's \
+             --peer-trusted-ca-file. Also run the member without --peer-cert-allowed-cn and \
+             --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
             "rejects the new members' peer certificate at {url}. Add peer-ca.key to the Secret in \

@@ -22,8 +22,9 @@ use crate::{
 pub(super) const CONFIG_REFRESH_PERIOD: SignedDuration = SignedDuration::from_mins(3);
 
 /// Whether the cluster has been bootstrapped: the status has a cluster ID, or a member is configured with
-/// `initial-cluster-state: existing`. During a restore that setting is ignored, because it is there from the start.
+/// `initial-cluster-state: existing`.
 pub(super) fn is_bootstrapped(observed: &Observed) -> bool {
+    // A restored member is configured with `existing` from the start, so in a restore the setting proves nothing.
     observed.status.cluster_id.is_some()
         || (restored_backup_name(observed).is_none() && has_existing_cluster_config(observed))
 }
@@ -33,15 +34,16 @@ fn has_existing_cluster_config(observed: &Observed) -> bool {
     files.any(|file| member_config::joins_existing_cluster(file))
 }
 
-/// Returns the name of the backup that was restored to member 0's volume, if the cluster is new and has no ID yet.
+/// Returns the name of the backup that a new cluster is starting from, as recorded on the first member's PVC. Returns
+/// `None` once the cluster has an ID.
 pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
     let files = observed.config.as_ref().map_or(0, |files| files.len());
     let is_new = observed.status.cluster_id.is_none() && files <= 1;
     observed.claims.get(&0).filter(|_| is_new)?.restored.as_ref()
 }
 
-/// Returns a reason to wait if PVCs of an earlier cluster with this name exist. They may hold newer data than the new
-/// cluster would start with.
+/// Returns a reason to delay the bootstrap if a deleted cluster with this name left PVCs behind. Those PVCs may hold
+/// the newest data, so the user must first choose to adopt or ignore them.
 pub(super) fn wait_for_leftover_pvc_decision(
     desired: &Desired,
     observed: &Observed,
@@ -71,7 +73,8 @@ pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
     !has_members && matches!(plan.waiting, Some(Waiting::FirstMembers { .. }))
 }
 
-/// Makes `plan` report a first start rather than lost quorum, if no member has ever responded and no data is lost.
+/// Changes the plan's waiting reason from "no quorum" to "waiting for the initial members" while a new cluster starts
+/// up. Applies only if no member has ever responded and no data is lost.
 pub(super) fn treat_outage_as_first_start(
     plan: Plan,
     desired: &Desired,
@@ -91,7 +94,8 @@ fn wait_for_initial_members(desired: &Desired, observed: &Observed, initial_size
     Waiting::FirstMembers { answering, wanted: initial_size, trouble: first_pod_problem(desired, observed) }
 }
 
-/// Finishes a bootstrap that an earlier operator release began, in which members create their own data directories.
+/// Finishes a bootstrap that an earlier operator release began. In those releases, each member creates its own data
+/// directory when it first starts.
 fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, initial_size: u32) -> Plan {
     let ids: BTreeMap<u32, u64> =
         (0..initial_size).map(|o| (o, desired.identity.bootstrap_member_id(o))).collect();
@@ -103,7 +107,8 @@ fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, initial_siz
     }
 }
 
-/// Returns the number of initial members that an earlier operator release has configured or started, if any.
+/// Returns the number of initial members if an earlier operator release began this cluster's bootstrap. Returns `None`
+/// otherwise.
 fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> {
     let files = observed.config.iter().flat_map(BTreeMap::keys);
     let files = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
@@ -113,9 +118,10 @@ fn legacy_bootstrap_size(desired: &Desired, observed: &Observed) -> Option<u32> 
     (count > 0).then_some(count.min(MAX_CLUSTER_SIZE))
 }
 
-/// Makes the kubelet refresh the mounted configuration file of a one-member cluster that bootstrapped without a seed
-/// pod (a pod that creates the data directory in advance). Until the refresh, the file has `initial-cluster-state:
-/// new`. If the volume were emptied in that time, the member would bootstrap a new cluster.
+/// Returns the task that makes the kubelet refresh the mounted etcd configuration right after bootstrap.
+///
+/// This is needed only in a one-member cluster whose member created its own data directory. Its mounted file still says
+/// `initial-cluster-state: new`. If the volume were emptied before the refresh, the member would bootstrap again.
 pub(super) fn refresh_bootstrap_config(
     desired: &Desired,
     observed: &Observed,

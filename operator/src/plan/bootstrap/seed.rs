@@ -5,8 +5,8 @@
 //! 3. The status records the cluster ID and the members. From then on no seed pod is created again.
 //! 4. The operator deletes the seed pods and starts the members, like those of a cluster that was scaled to zero.
 //!
-//! No member exists before step 3. A volume that is lost after it is therefore reported as lost, even if the operator never
-//! saw the cluster serve.
+//! The status records the members before any of them can accept a write. So a volume that disappears after step 3 is
+//! reported as data loss, even if the operator never saw the cluster serve requests.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -30,8 +30,9 @@ const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Extra time before the operator makes the kubelet retry a seed pod (which initializes a volume) that seems stuck.
-/// Seed pods get more time than member pods, because a needless retry delays a seed pod's deletion by a second.
+/// Extra time that a seed pod (which initializes a volume) gets to start, compared with a member pod. After that, the
+/// operator makes the kubelet retry the pod. The margin avoids needless retries, which slow down the pod's later
+/// deletion by a second.
 const SEED_POD_RESYNC_MARGIN: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
@@ -57,8 +58,8 @@ pub enum SeedStep {
 pub enum SeedDeletion {
     /// Delete with a grace period.
     Graceful,
-    /// Delete with a grace period and remove the labels, so that anti-affinity ignores the seed pods when the members
-    /// are scheduled.
+    /// Delete with a grace period, and remove the pods' labels. Otherwise pod anti-affinity would keep the member pods
+    /// off the nodes where these pods are still terminating.
     ForMembers,
     /// Delete without a grace period, because the node is unreachable.
     Forced,
@@ -154,9 +155,11 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Continues the bootstrap with fewer members if a majority of the volumes is seeded (has a data directory) and the
-    /// other seed pods have timed out. The members without data are left out for now, because their pods could take the
-    /// nodes that the seeded volumes are bound to.
+    /// Returns the step that bootstraps with fewer members, because some volumes were not initialized in time. A
+    /// majority of the volumes must be initialized.
+    ///
+    /// The other members join later. If their pods started now, they could occupy the nodes that the initialized
+    /// volumes are bound to.
     fn reduce_initial_size(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedPodView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
@@ -254,13 +257,14 @@ impl SeedPlanner<'_> {
     }
 }
 
-/// Whether the scheduler's message `why` is about volumes, and the spec names a StorageClass other than the PVC's `class`.
+/// Whether a wrong StorageClass may be why a pod is unschedulable. True if the PVC's class differs from the spec and
+/// the scheduler's message mentions a volume.
 fn may_be_wrong_storage_class(pvc_class: &str, desired_class: Option<&str>, scheduler_message: &str) -> bool {
     desired_class.is_some_and(|it| it != pvc_class) && scheduler_message.to_lowercase().contains("volume")
 }
 
-/// If the scheduler's message `why` reports an unbound PVC, returns advice that names the StorageClass to check. `why`
-/// alone does not help the user, because it is the same for a missing StorageClass and for a slow provisioner.
+/// Returns advice on the PVC's StorageClass if the scheduler reports an unbound PVC in `pod_message`. The scheduler's
+/// own text is not enough: it is the same for a missing StorageClass and for a slow provisioner.
 fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) -> Option<String> {
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
