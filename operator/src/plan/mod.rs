@@ -216,8 +216,8 @@ fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestam
 }
 
 /// Plans for a cluster without quorum. If that yields no action, falls back to a repair that needs no quorum.
-fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, why: &str) -> Plan {
-    let mut plan = plan_unknown_membership(desired, observed, now, why);
+fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, no_quorum_reason: &str) -> Plan {
+    let mut plan = plan_unknown_membership(desired, observed, now, no_quorum_reason);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
     let guarded =
@@ -239,11 +239,11 @@ fn plan_unknown_membership(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
-    why: &str,
+    no_quorum_reason: &str,
 ) -> Plan {
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
-        let plan = recovery::recover::plan(desired, observed, now, why);
+        let plan = recovery::recover::plan(desired, observed, now, no_quorum_reason);
         return bootstrap::treat_outage_as_first_start(plan, desired, observed)
             .with_rule(names::RECOVER);
     }
@@ -265,7 +265,7 @@ fn plan_unknown_membership(
     if live > 0 && observed.has_external_voters(&desired.identity) {
         // Stopping all pods at once could cost the external members their quorum. Wait, and then remove members one by
         // one.
-        let (trouble, why) = (first_pod_problem(desired, observed), why.to_owned());
+        let (trouble, why) = (first_pod_problem(desired, observed), no_quorum_reason.to_owned());
         let waiting = Waiting::MembershipUnknown { why, trouble, advice: None };
         return Plan { protected_voters, ..Plan::wait(waiting) };
     }
@@ -392,8 +392,8 @@ impl Plan {
         Self { rule: self.rule.or(Some(rule)), ..self }
     }
 
-    fn with_action_and_rule(self, decided: Option<(Action, &'static str)>) -> Self {
-        let Some((action, rule)) = decided else { return self };
+    fn with_action_and_rule(self, action_and_rule: Option<(Action, &'static str)>) -> Self {
+        let Some((action, rule)) = action_and_rule else { return self };
         Self { action: Some(action), rule: Some(rule), ..self }
     }
 }

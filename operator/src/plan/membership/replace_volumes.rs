@@ -167,6 +167,6 @@ fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
     transfer.map_or_else(|| postpone_replacement(cluster, why), RuleOutcome::Act)
 }
 
-fn postpone_replacement(cluster: &Cluster<'_>, why: String) -> RuleOutcome {
-    RuleOutcome::Wait(Waiting::VolumeReplacement { left: outdated_voters(cluster).count(), why })
+fn postpone_replacement(cluster: &Cluster<'_>, blocker: String) -> RuleOutcome {
+    RuleOutcome::Wait(Waiting::VolumeReplacement { left: outdated_voters(cluster).count(), why: blocker })
 }

@@ -78,9 +78,9 @@ pub(in crate::plan) fn stop_next_fenced_member(cluster: &Cluster<'_>) -> RuleOut
 
 fn find_member_to_fence<'a>(
     cluster: &Cluster<'a>,
-    name: &str,
+    fence_entry: &str,
 ) -> Result<(u32, &'a Member), String> {
-    let (ordinal, id) = parse_fence_entry(cluster.desired, name);
+    let (ordinal, id) = parse_fence_entry(cluster.desired, fence_entry);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
     if id == Some(INVALID_MEMBER_ID) {
@@ -170,8 +170,8 @@ const INVALID_MEMBER_ID: u64 = 0;
 
 /// Parses an entry of the `fenced` annotation into an ordinal and a member ID. The entry is `demo-1` or `1`, optionally
 /// followed by `/ID` so that it does not match a later member with that ordinal.
-fn parse_fence_entry(desired: &Desired, name: &str) -> (Option<u32>, Option<u64>) {
-    let (name, id) = name.split_once('/').map_or((name, None), |(name, id)| (name, Some(id)));
+fn parse_fence_entry(desired: &Desired, fence_entry: &str) -> (Option<u32>, Option<u64>) {
+    let (name, id) = fence_entry.split_once('/').map_or((fence_entry, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
     (ordinal, id.map(|id| parse_member_id(id).unwrap_or(INVALID_MEMBER_ID)))
 }

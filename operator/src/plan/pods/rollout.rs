@@ -300,14 +300,14 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn rollout_wait_reason(cluster: &Cluster<'_>, outdated: usize, next: u32, why: String) -> Waiting {
+fn rollout_wait_reason(cluster: &Cluster<'_>, outdated_count: usize, next_ordinal: u32, blocker: String) -> Waiting {
     let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
         change: template::version_change(desired, cluster.observed),
-        done: total.saturating_sub(outdated),
+        done: total.saturating_sub(outdated_count),
         total,
-        next: desired.identity.member_name(next),
-        asked: cluster.observed.pods.get(&next).is_some_and(|pod| pod.restart_asked),
-        why,
+        next: desired.identity.member_name(next_ordinal),
+        asked: cluster.observed.pods.get(&next_ordinal).is_some_and(|pod| pod.restart_asked),
+        why: blocker,
     }
 }

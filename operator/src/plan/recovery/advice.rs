@@ -335,11 +335,11 @@ fn advice_with_survivor(
     desired: &Desired,
     observed: &Observed,
     survivor: &Survivor,
-    approval: String,
+    approval_value: String,
     now: Timestamp,
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
-    let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval };
+    let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval_value };
     let warning = external_members_warning(identity, observed);
     let recover = format!("{}{warning}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
@@ -420,22 +420,22 @@ fn latest_backup_restore_request(observed: &Observed, now: Timestamp) -> Option<
     Some(current_outage_restore_request(target, observed, now))
 }
 
-/// Returns a `restore` annotation for `target` that is valid only during the current outage. If the user applies it
+/// Returns a `restore` annotation for `backup` that is valid only during the current outage. If the user applies it
 /// after the cluster has recovered, it rolls nothing back.
-fn current_outage_restore_request(target: &str, observed: &Observed, now: Timestamp) -> Approval {
-    outage_restore_request(target, observed, outage_start(observed).unwrap_or(now))
+fn current_outage_restore_request(backup: &str, observed: &Observed, now: Timestamp) -> Approval {
+    outage_restore_request(backup, observed, outage_start(observed).unwrap_or(now))
 }
 
 /// Builds a `restore` annotation for `backup` that is valid during only one outage. `outage_time` identifies that
 /// outage, and can be any time within it.
 pub(in crate::plan) fn outage_restore_request(
-    target: &str,
+    backup: &str,
     observed: &Observed,
-    outage: Timestamp,
+    outage_time: Timestamp,
 ) -> Approval {
     let cluster = observed.status.cluster_id.as_deref().unwrap_or("ID");
-    let outage = outage.strftime("%Y%m%dT%H%M%SZ");
-    let value = format!("{cluster}/{target}/anyway/{OUTAGE_TIME_PREFIX}{outage}");
+    let outage_time = outage_time.strftime("%Y%m%dT%H%M%SZ");
+    let value = format!("{cluster}/{backup}/anyway/{OUTAGE_TIME_PREFIX}{outage_time}");
     Approval { annotation: RESTORE_ANNOTATION, value }
 }
 

@@ -151,12 +151,12 @@ fn plan_force_new_cluster(
     observed: &Observed,
     ordinal: u32,
     id: u64,
-    earlier_pod: Option<&str>,
+    previous_pod_uid: Option<&str>,
 ) -> Plan {
     let recovery = observed.status.recoveries + 1;
     let member = desired.identity.member_name(ordinal);
     let file = member_config::force_new_cluster_file(desired, ordinal, id, recovery);
-    let config = match earlier_pod {
+    let config = match previous_pod_uid {
         Some(pod) => member_config::with_previous_pod_uid(file, pod),
         None => file,
     };
@@ -175,7 +175,7 @@ fn restart_with_force_new_cluster(
     observed: &Observed,
     ordinal: u32,
     id: u64,
-    earlier_pod: Option<&str>,
+    previous_pod_uid: Option<&str>,
     now: Timestamp,
 ) -> Option<Action> {
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.terminating)?;
@@ -184,7 +184,7 @@ fn restart_with_force_new_cluster(
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
-            earlier_pod == Some(pod.uid.as_str()) || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
+            previous_pod_uid == Some(pod.uid.as_str()) || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
         (None, None) => template::differs_from_synced_template(observed, pod),

@@ -184,18 +184,19 @@ pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timest
     }
 }
 
-/// Whether `backup` was restored onto `claim`. `replaces` is the ID of the cluster that the restore replaced, if any.
+/// Whether `backup` was restored onto `claim`. `replaced_cluster_id` is the ID of the cluster that the restore
+/// replaced, if any.
 pub(super) fn has_restored_backup(
     claim: &ClaimView,
     backup: &String,
-    replaces: Option<&String>,
+    replaced_cluster_id: Option<&String>,
 ) -> bool {
-    claim.restored.as_ref() == Some(backup) && claim.replaces.as_ref() == replaces
+    claim.restored.as_ref() == Some(backup) && claim.replaces.as_ref() == replaced_cluster_id
 }
 
-fn retry_delay(observed: &Observed, finished: Option<Timestamp>) -> SignedDuration {
+fn retry_delay(observed: &Observed, attempt_finished_at: Option<Timestamp>) -> SignedDuration {
     let began = observed.claims.get(&0).and_then(|claim| claim.created);
-    let took = finished.zip(began).map(|(end, began)| end.duration_since(began));
+    let took = attempt_finished_at.zip(began).map(|(end, began)| end.duration_since(began));
     (took.unwrap_or_default() / 4).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY)
 }
 
@@ -245,9 +246,9 @@ pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan
 
 pub(super) fn restore_in_progress_plan(
     step: Option<RestoreStep>,
-    trouble: Option<String>,
-    fault: bool,
+    problem: Option<String>,
+    is_fault: bool,
 ) -> Plan {
-    let restore_failure = trouble.clone().filter(|_| fault);
-    Plan { restoring: step, restore_failure, ..Plan::wait(Waiting::Restoring { trouble, fault }) }
+    let restore_failure = problem.clone().filter(|_| is_fault);
+    Plan { restoring: step, restore_failure, ..Plan::wait(Waiting::Restoring { trouble: problem, fault: is_fault }) }
 }

@@ -71,12 +71,12 @@ pub(crate) fn rejection_message(
     ))
 }
 
-/// Finds the rejection of the restore request `value` in the status conditions. This is a fallback for an older CRD
-/// without `status.restore`, and works only until another problem replaces that condition.
-fn rejection_in_conditions(observed: &Observed, value: &str) -> Option<String> {
+/// Finds the rejection of the restore request `annotation_value` in the status conditions. This is a fallback for an
+/// older CRD without `status.restore`, and works only until another problem replaces that condition.
+fn rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);
-    rejections.find(|it| it.message.contains(&format!(" {value} "))).map(|it| it.message.clone())
+    rejections.find(|it| it.message.contains(&format!(" {annotation_value} "))).map(|it| it.message.clone())
 }
 
 pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
@@ -85,8 +85,8 @@ pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
     Some(outage.last_transition_time.0)
 }
 
-fn has_outage_ended(observed: &Observed, outage: Timestamp) -> bool {
-    outage_start(observed).is_none_or(|start| start.duration_since(outage) > OUTAGE_START_TOLERANCE)
+fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
+    outage_start(observed).is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
 }
 
 fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
