@@ -148,8 +148,8 @@ pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back, take three steps. (1) Save that \
-         member's data directory. (2) Stop the external members permanently. (3) Delete any Service \
+         log in to it. If the other voters cannot be brought back, take three steps: (1) save that \
+         member's data directory, (2) stop the external members permanently, (3) delete any Service \
          that routes their client URLs to this cluster. This status condition then shows the next \
          command",
         voter.name
@@ -310,7 +310,7 @@ fn advice_without_survivor(
             }
         ),
         Some((_, steps)) if restore.is_none() => {
-            format!("no voter with data answers. One option remains: {steps}")
+            format!("no voter with data answers. There is a fallback: {steps}")
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
