@@ -28,7 +28,7 @@ impl User {
     pub(super) async fn check_adapter_fields(
         &self,
         cluster: &Cluster,
-        created: &Value,
+        cluster_manifest: &Value,
     ) -> WorldResult {
         let Some(adapter) = self.world.adapter() else { return Ok(()) };
         let examples = [
@@ -43,7 +43,7 @@ impl User {
         let changes =
             changes.map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
         let dry_run = PatchParams::default().dry_run().validation_strict();
-        for (key, patch) in [("create".to_owned(), created.clone())].into_iter().chain(changes) {
+        for (key, patch) in [("create".to_owned(), cluster_manifest.clone())].into_iter().chain(changes) {
             if let Err(kube::Error::Api(status)) =
                 self.clusters_api().patch(&cluster.name, &dry_run, &Patch::Merge(patch)).await
                 && let Some(at) = status.message.find("unknown field")
@@ -57,8 +57,8 @@ impl User {
     }
 }
 
-pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -> Value {
-    let (name, spec) = (&ours["metadata"]["name"], &ours["spec"]);
+pub(super) fn translate_manifest(adapter: &Adapter, etcd_cluster: &Value, image: &str) -> Value {
+    let (name, spec) = (&etcd_cluster["metadata"]["name"], &etcd_cluster["spec"]);
     let mut manifest = adapter.create.render(&[
         ("name", name.clone()),
         ("size", spec["size"].clone()),
@@ -67,7 +67,7 @@ pub(super) fn translate_manifest(adapter: &Adapter, ours: &Value, image: &str) -
         ("retention", spec["storage"]["retentionPolicy"].clone()),
     ]);
     let mut metadata = manifest["metadata"].as_object().cloned().unwrap_or_default();
-    metadata.extend(ours["metadata"].as_object().cloned().unwrap_or_default());
+    metadata.extend(etcd_cluster["metadata"].as_object().cloned().unwrap_or_default());
     manifest["metadata"] = metadata.into();
     manifest["apiVersion"] = adapter.cluster.api_version.as_str().into();
     manifest["kind"] = adapter.cluster.kind.as_str().into();

@@ -42,13 +42,13 @@ pub(super) struct RequestedRestore {
 pub(super) async fn create_if_absent(
     api: &Api<DynamicObject>,
     object: Value,
-    doing: &str,
+    error_context: &str,
 ) -> WorldResult {
-    let object: DynamicObject = serde_json::from_value(object).context(doing)?;
+    let object: DynamicObject = serde_json::from_value(object).context(error_context)?;
     match api.create(&PostParams::default(), &object).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(response)) if response.reason == "AlreadyExists" => Ok(()),
-        Err(error) => Err(kubernetes_error(doing, error)),
+        Err(error) => Err(kubernetes_error(error_context, error)),
     }
 }
 
@@ -117,10 +117,10 @@ impl User {
         self.request_restore(&cluster.name, &backup.unwrap_or_default()).await
     }
 
-    /// Sets the `restore` annotation. `to` is a backup name or `@REVISION`.
-    pub(super) async fn request_restore(&self, name: &str, to: &str) -> WorldResult {
+    /// Sets the `restore` annotation. `target` is a backup name or `@REVISION`.
+    pub(super) async fn request_restore(&self, name: &str, target: &str) -> WorldResult {
         let id = self.cluster_id(name).await?;
-        self.annotate_cluster(name, "etcd.etcd.io/restore", Some(format!("{id}/{to}"))).await?;
+        self.annotate_cluster(name, "etcd.etcd.io/restore", Some(format!("{id}/{target}"))).await?;
         *self.requested_restore.lock() = Some(RequestedRestore { name: name.to_owned(), id });
         Ok(())
     }

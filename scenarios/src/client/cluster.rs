@@ -67,8 +67,8 @@ impl Cluster {
     }
 }
 
-pub(crate) fn second_cluster_name(name: &str) -> String {
-    format!("{name}-beside")
+pub(crate) fn second_cluster_name(first_cluster_name: &str) -> String {
+    format!("{first_cluster_name}-beside")
 }
 
 /// If `spec` joins an external etcd cluster, raises the spec's backend quota to match that cluster's default 2 GiB.

@@ -79,10 +79,10 @@ impl EtcdEndpointConnector {
     }
 
     /// Wraps a connection attempt so that it also logs in to etcd, if a user name and password are set.
-    fn with_login(&self, dialled: DialFuture) -> DialFuture {
-        let Some(login) = self.login.lock().clone() else { return dialled };
+    fn with_login(&self, connection_attempt: DialFuture) -> DialFuture {
+        let Some(login) = self.login.lock().clone() else { return connection_attempt };
         Box::pin(async move {
-            let mut client = dialled.await?;
+            let mut client = connection_attempt.await?;
             // A learner, or a cluster without authentication, rejects the login. Requests show whether that matters.
             let _ = timeout(LOGIN_TIMEOUT, client.update_user(Some(login))).await;
             Ok(client)
@@ -142,9 +142,9 @@ impl Connector for EtcdEndpointConnector {
 }
 
 /// Returns the client if its endpoint serves a read in time.
-async fn client_if_serving(dialled: BoxFuture<Result<Client, String>>) -> Option<Client> {
+async fn client_if_serving(connection_attempt: BoxFuture<Result<Client, String>>) -> Option<Client> {
     let probe = async {
-        let mut client = dialled.await.ok()?;
+        let mut client = connection_attempt.await.ok()?;
         client.get("scenarios/serving", None).await.ok()?;
         Some(client)
     };

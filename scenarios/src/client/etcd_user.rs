@@ -63,10 +63,10 @@ impl User {
     }
 
     /// Tries two writes as the EtcdUser, and returns a message if a result is wrong. A write inside the user's key
-    /// prefix must succeed if `admitted` is true and fail otherwise. A write outside the prefix must always fail.
+    /// prefix must succeed if `expect_access` is true and fail otherwise. A write outside the prefix must always fail.
     pub(crate) async fn check_etcd_user_access(
         &self,
-        admitted: bool,
+        expect_access: bool,
     ) -> UserResult<Option<String>> {
         let users = self.namespaced_dynamic_api(ETCD_USERS);
         let user = users.get_opt(ETCD_USER_NAME).await.context("read the EtcdUser")?;
@@ -86,7 +86,7 @@ impl User {
         };
         let own = try_write(&mut client, PERMITTED_KEY).await;
         let other = try_write(&mut client, FORBIDDEN_KEY).await;
-        let expected = if admitted { WriteOutcome::Done } else { WriteOutcome::Denied };
+        let expected = if expect_access { WriteOutcome::Done } else { WriteOutcome::Denied };
         let writes = [(PERMITTED_KEY, own, expected), (FORBIDDEN_KEY, other, WriteOutcome::Denied)];
         let wrong = writes.into_iter().filter(|(_, actual, expected)| actual != expected);
         let wrong = wrong.map(|(key, actual, expected)| {

@@ -145,7 +145,7 @@ impl User {
         format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
     }
 
-    fn external_etcd_command(&self, cluster: &Cluster, initial: &str, state: &str) -> Vec<String> {
+    fn external_etcd_command(&self, cluster: &Cluster, initial_cluster: &str, initial_cluster_state: &str) -> Vec<String> {
         let host = format!("$(POD).{}", self.external_host());
         let scheme = self.external_security.lock().scheme();
         let mut command = vec![
@@ -156,10 +156,10 @@ impl User {
             format!("--listen-peer-urls={scheme}://0.0.0.0:2380"),
             format!("--advertise-client-urls={scheme}://{host}:2379"),
             format!("--initial-advertise-peer-urls={scheme}://{host}:2380"),
-            format!("--initial-cluster={initial}"),
-            format!("--initial-cluster-state={state}"),
+            format!("--initial-cluster={initial_cluster}"),
+            format!("--initial-cluster-state={initial_cluster_state}"),
         ];
-        if state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
+        if initial_cluster_state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
             // Match the members being joined. Otherwise this member would skip any member that was once added as a
             // second learner.
             command.push("--max-learners=2".to_owned());
@@ -172,11 +172,11 @@ impl User {
         &self,
         cluster: &Cluster,
         replicas: u32,
-        initial: &str,
-        state: &str,
+        initial_cluster: &str,
+        initial_cluster_state: &str,
     ) -> WorldResult {
         let image = format!("{}:v{}", self.etcd_image(), cluster.version);
-        let command = self.external_etcd_command(cluster, initial, state);
+        let command = self.external_etcd_command(cluster, initial_cluster, initial_cluster_state);
         let labels = json!({"app": EXTERNAL_ETCD_NAME});
         // The claim and the memory limit satisfy the LimitRange and the ResourceQuota that a scenario may have created.
         let claim = json!({"metadata": {"name": "data"}, "spec": {

@@ -195,10 +195,10 @@ impl User {
         patched.map(drop).context(doing)
     }
 
-    async fn read_key_pair(&self, secret: &str, base: &str) -> UserResult<CertKeyPair> {
+    async fn read_key_pair(&self, secret: &str, file_stem: &str) -> UserResult<CertKeyPair> {
         Ok(CertKeyPair {
-            certificate: self.read_secret_text(secret, &format!("{base}.crt")).await?,
-            key: self.read_secret_text(secret, &format!("{base}.key")).await?,
+            certificate: self.read_secret_text(secret, &format!("{file_stem}.crt")).await?,
+            key: self.read_secret_text(secret, &format!("{file_stem}.key")).await?,
         })
     }
 

@@ -68,10 +68,10 @@ async fn read_revision(name: &str, client: &mut Client) -> Result<i64, String> {
 }
 
 async fn await_member_response<T>(
-    name: &str,
+    member_name: &str,
     request: impl Future<Output = Result<T, impl Display>>,
 ) -> Result<T, String> {
     let response = timeout(REQUEST_TIMEOUT, request).await;
-    let response = response.map_err(|_| format!("member {name} did not respond in time"))?;
-    response.map_err(|why| format!("the request to member {name} failed: {why}"))
+    let response = response.map_err(|_| format!("member {member_name} did not respond in time"))?;
+    response.map_err(|why| format!("the request to member {member_name} failed: {why}"))
 }

@@ -45,8 +45,8 @@ impl User {
         self.renew_certificates().await
     }
 
-    pub(crate) async fn set_issuer_ref(&self, cluster: &Cluster, name: &str) -> WorldResult {
-        let tls = json!({"mode": "Required", "issuerRef": {"name": name, "kind": "Issuer"}});
+    pub(crate) async fn set_issuer_ref(&self, cluster: &Cluster, issuer_name: &str) -> WorldResult {
+        let tls = json!({"mode": "Required", "issuerRef": {"name": issuer_name, "kind": "Issuer"}});
         let patch = json!({"spec": {"tls": tls}});
         let patched = merge_patch(&self.clusters_api(), &cluster.name, &patch).await;
         patched.context("set the issuer in the EtcdCluster")

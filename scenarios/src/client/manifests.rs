@@ -72,12 +72,12 @@ impl User {
         self.server_side_apply(cluster, manifest).await
     }
 
-    pub(crate) fn require_simulated_kubernetes(&self, what: &str) -> WorldResult {
-        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported_in_world_error(what))
+    pub(crate) fn require_simulated_kubernetes(&self, operation: &str) -> WorldResult {
+        self.world.kubernetes().map(drop).ok_or_else(|| self.unsupported_in_world_error(operation))
     }
 
-    pub(super) fn unsupported_in_world_error(&self, what: &str) -> WorldOperationError {
-        WorldOperationError::CannotDo { world: self.world.name(), what: what.to_owned() }
+    pub(super) fn unsupported_in_world_error(&self, operation: &str) -> WorldOperationError {
+        WorldOperationError::CannotDo { world: self.world.name(), what: operation.to_owned() }
     }
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
@@ -101,11 +101,11 @@ impl User {
         &self,
         types: &TypeMeta,
         namespace: Option<&str>,
-        doing: &str,
+        error_context: &str,
     ) -> UserResult<String> {
         let kube = self.world.kube();
-        let kind = GroupVersionKind::try_from(types).context(doing)?;
-        let (resource, capabilities) = discovery::pinned_kind(&kube, &kind).await.context(doing)?;
+        let kind = GroupVersionKind::try_from(types).context(error_context)?;
+        let (resource, capabilities) = discovery::pinned_kind(&kube, &kind).await.context(error_context)?;
         let namespace = namespace.unwrap_or(&self.namespace);
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),

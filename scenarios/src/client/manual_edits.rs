@@ -53,32 +53,32 @@ impl User {
         &self,
         kind: GroupVersionKindPlural,
         name: &str,
-        doing: &str,
+        error_context: &str,
     ) -> WorldResult {
         let api = self.namespaced_dynamic_api(kind);
-        api.delete(name, &DeleteParams::default()).await.map(drop).context(doing)
+        api.delete(name, &DeleteParams::default()).await.map(drop).context(error_context)
     }
 
     /// Patches every object of `kind` that the cluster owns, or deletes them if `patch` is `None`.
     pub(crate) async fn edit_owned_objects(
         &self,
         cluster: &Cluster,
-        doing: &impl ToString,
+        error_context: &impl ToString,
         kind: GroupVersionKindPlural,
         patch: Option<Value>,
     ) -> WorldResult {
-        let (doing, api) = (doing.to_string(), self.namespaced_dynamic_api(kind));
+        let (error_context, api) = (error_context.to_string(), self.namespaced_dynamic_api(kind));
         if kind == SECRETS {
             // The record of a joined cluster's CA is deleted too, so clients need the cluster's own certificate.
             self.endpoint.set_client_certificate(None);
         }
         let owner = (cluster_kind(self.world.adapter()).1, cluster.name.as_str());
-        for name in list_owned_names(&api, owner, &doing).await? {
+        for name in list_owned_names(&api, owner, &error_context).await? {
             let edited = match &patch {
                 Some(patch) => merge_patch(&api, &name, patch).await,
                 None => api.delete(&name, &DeleteParams::background()).await.map(drop),
             };
-            edited.context(&doing)?;
+            edited.context(&error_context)?;
         }
         Ok(())
     }
@@ -112,9 +112,9 @@ pub(super) async fn merge_patch(
 async fn list_owned_names(
     api: &Api<DynamicObject>,
     (kind, cluster): (&str, &str),
-    doing: &str,
+    error_context: &str,
 ) -> UserResult<Vec<String>> {
-    let found = api.list(&ListParams::default()).await.context(doing)?;
+    let found = api.list(&ListParams::default()).await.context(error_context)?;
     let owned = found.items.into_iter().filter(|object| {
         let mut owners = object.metadata.owner_references.iter().flatten();
         owners.any(|owner| owner.kind == kind && owner.name == cluster)
@@ -122,7 +122,7 @@ async fn list_owned_names(
     let names: Vec<String> = owned.filter_map(|object| object.metadata.name).collect();
     if names.is_empty() {
         let why = "the cluster owns no object of this kind".to_owned();
-        return Err(WorldOperationError::Kubernetes { doing: doing.to_owned(), why });
+        return Err(WorldOperationError::Kubernetes { doing: error_context.to_owned(), why });
     }
     Ok(names)
 }

@@ -126,13 +126,13 @@ struct BugDetection {
 }
 
 impl BugSearch {
-    /// Returns the scenario with the number `run`. Number 0 is a scaling scenario without faults. Numbers from
+    /// Returns the scenario with the number `scenario_id`. Number 0 is a scaling scenario without faults. Numbers from
     /// [`BUILT_IN_RUN_OFFSET`] on select a built-in scenario. Any other number is the seed of a generated scenario.
-    fn scenario_for_run(&self, run: u64) -> Scenario {
-        if let Some(file) = run.checked_sub(BUILT_IN_RUN_OFFSET) {
+    fn scenario_for_run(&self, scenario_id: u64) -> Scenario {
+        if let Some(file) = scenario_id.checked_sub(BUILT_IN_RUN_OFFSET) {
             return self.files[file as usize].scenario.clone();
         }
-        match run {
+        match scenario_id {
             0 => self.walk.clone(),
             seed => generate::scenario(seed, &self.kinds),
         }
@@ -169,22 +169,22 @@ impl BugSearch {
         }
     }
 
-    fn try_detect_bug(&mut self, bug: &'static PlantedBug, run: u64) -> Option<BugDetection> {
-        let (scenario, seed) = (self.scenario_for_run(run), seed_for_run(run));
+    fn try_detect_bug(&mut self, bug: &'static PlantedBug, scenario_id: u64) -> Option<BugDetection> {
+        let (scenario, seed) = (self.scenario_for_run(scenario_id), seed_for_run(scenario_id));
         let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
-        let bad = has_failed && self.passes_without_bug(run, &scenario);
+        let bad = has_failed && self.passes_without_bug(scenario_id, &scenario);
         bad.then_some(BugDetection { scenario, seed, failed })
     }
 
-    fn passes_without_bug(&mut self, run: u64, scenario: &Scenario) -> bool {
-        let passes = || run_fuzz_scenario(scenario, seed_for_run(run)).passed();
-        *self.passes.entry(run).or_insert_with(passes)
+    fn passes_without_bug(&mut self, scenario_id: u64, scenario: &Scenario) -> bool {
+        let passes = || run_fuzz_scenario(scenario, seed_for_run(scenario_id)).passed();
+        *self.passes.entry(scenario_id).or_insert_with(passes)
     }
 }
 
-fn seed_for_run(run: u64) -> u64 {
-    if run < BUILT_IN_RUN_OFFSET { run.max(1) } else { 1 }
+fn seed_for_run(scenario_id: u64) -> u64 {
+    if scenario_id < BUILT_IN_RUN_OFFSET { scenario_id.max(1) } else { 1 }
 }
 
 fn shrink_failing_scenario(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {

@@ -45,16 +45,16 @@ impl RunRecording {
 
     pub(super) fn build_report(
         &mut self,
-        subject: RunParameters,
-        ran: RunOutcomeWithTrace,
-        wall: Duration,
+        parameters: RunParameters,
+        result: RunOutcomeWithTrace,
+        wall_time: Duration,
     ) -> Report {
         let RunOutcome {
             verdict, reason, traffic, violations, said, remarks, untested, took, ..
-        } = ran.outcome;
+        } = result.outcome;
         let never_came = untested.iter().filter(|it| it.never_triggered());
         Report {
-            subject,
+            subject: parameters,
             verdict,
             reason,
             known: None,
@@ -66,9 +66,9 @@ impl RunRecording {
             never_came: never_came.map(|it| it.fault.clone()).collect(),
             untested,
             took,
-            wall,
-            trace_hash: ran.trace_hash.map(|hash| format!("{hash:016x}")),
-            effort: ran.effort,
+            wall: wall_time,
+            trace_hash: result.trace_hash.map(|hash| format!("{hash:016x}")),
+            effort: result.effort,
         }
     }
 

@@ -43,11 +43,11 @@ pub(super) fn replay(options: &ReplayArgs) -> Result<Verdict, CommandError> {
     Ok(verdict)
 }
 
-fn trace_mismatch_message(recorded: Option<&str>, now: Option<&str>) -> Option<String> {
-    let (recorded, now) = (recorded?, now?);
-    (recorded != now).then(|| {
+fn trace_mismatch_message(recorded_hash: Option<&str>, new_hash: Option<&str>) -> Option<String> {
+    let (recorded_hash, new_hash) = (recorded_hash?, new_hash?);
+    (recorded_hash != new_hash).then(|| {
         format!(
-            "error: the recorded trace hash is {recorded}, but this run's is {now}\n  either the \
+            "error: the recorded trace hash is {recorded_hash}, but this run's is {new_hash}\n  either the \
              recording was made by another build, or the run is nondeterministic. To test for \
              nondeterminism, run `scenarios check-determinism`"
         )

@@ -129,17 +129,17 @@ fn plan_runs<'a>(
     Ok(runs)
 }
 
-pub(super) fn resolve_seed(given: Option<u64>, entry: &NamedScenario) -> u64 {
-    given.or(entry.scenario.run_as.seed).unwrap_or(1)
+pub(super) fn resolve_seed(from_command_line: Option<u64>, entry: &NamedScenario) -> u64 {
+    from_command_line.or(entry.scenario.run_as.seed).unwrap_or(1)
 }
 
 pub(super) fn resolve_planted_bug(
-    given: Option<&'static PlantedBug>,
+    from_command_line: Option<&'static PlantedBug>,
     entry: &NamedScenario,
 ) -> Result<Option<&'static PlantedBug>, CommandError> {
-    let named = entry.scenario.run_as.planted.as_ref().filter(|_| given.is_none());
+    let named = entry.scenario.run_as.planted.as_ref().filter(|_| from_command_line.is_none());
     let named = named.map(|name| PlantedBug::parse(name)).transpose();
-    Ok(given.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
+    Ok(from_command_line.or(named.map_err(|why| bad_input(format!("{}: {why}", entry.name)))?))
 }
 
 fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
@@ -186,7 +186,7 @@ fn execute_run(
     world: &PreparedWorld,
     adapter: Option<&Arc<Adapter>>,
     planned: &PlannedRun<'_>,
-    show: &mut dyn RunReporter,
+    reporter: &mut dyn RunReporter,
 ) -> Result<FinishedRun, CommandError> {
     let PlannedRun { entry, seed, planted } = *planned;
     let (mut scenario, left_out) =
@@ -196,7 +196,7 @@ fn execute_run(
         scenario.cluster.version = version;
     }
     let subject = build_run_parameters(options, planned, &scenario.cluster.version.to_string());
-    show.begin(&subject, &scenario);
+    reporter.begin(&subject, &scenario);
     let request = RunRequest {
         keep_trace: options.trace.is_some(),
         keep_histories: options.history.is_some(),
@@ -206,7 +206,7 @@ fn execute_run(
     };
     let mut recording = RunRecording::default();
     let began = real_monotonic_time();
-    let mut on_event = |event: RunEvent| show.event(&recording.record_event(event));
+    let mut on_event = |event: RunEvent| reporter.event(&recording.record_event(event));
     let ran = catch_unwind(AssertUnwindSafe(|| match options.timeout {
         Some(limit) => timeout::run_with_timeout(limit, request, &mut on_event),
         None => world.run(&request, &mut on_event),
@@ -226,7 +226,7 @@ fn execute_run(
     let report = recording.build_report(subject, ran, wall);
     let report = if options.strict { report.with_strict_checks() } else { report };
     let report = report.with_known_failure(scenario.run_as.known.as_deref());
-    show.end(&report);
+    reporter.end(&report);
     Ok(FinishedRun { report, scenario, recording, trace, histories })
 }
 

@@ -91,9 +91,9 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
     matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }
 
-/// Returns faults that kill the operator before and after each of its first `writes` writes.
-fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
-    let last = u32::try_from(writes).unwrap_or(u32::MAX);
+/// Returns faults that kill the operator before and after each of its first `write_count` writes.
+fn operator_kills_at_writes(write_count: u64) -> Vec<ScheduledFault> {
+    let last = u32::try_from(write_count).unwrap_or(u32::MAX);
     let kills: Vec<Fault> =
         Fault::one_of_each_kind().into_iter().filter(|it| it.trigger_call().is_some()).collect();
     let scheduled_faults = (1..=last).flat_map(|nth| {
@@ -103,18 +103,18 @@ fn operator_kills_at_writes(writes: u64) -> Vec<ScheduledFault> {
     scheduled_faults.collect()
 }
 
-/// Returns copies of the fault written in `text`, one at each multiple of `every` within a run that lasts
+/// Returns copies of the fault written in `fault_text`, one at each multiple of `every` within a run that lasts
 /// `run_duration`.
 fn faults_at_intervals(
-    text: &str,
+    fault_text: &str,
     every: Span,
     run_duration: Duration,
 ) -> Result<Vec<ScheduledFault>, CommandError> {
-    let line = lexer::split_words(text).unwrap_or_default();
+    let line = lexer::split_words(fault_text).unwrap_or_default();
     let read = matching::parse_statement(&line, sentence::FileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        return Err(bad_input(format!("`{text}` is not a fault; see `scenarios language`")));
+        return Err(bad_input(format!("`{fault_text}` is not a fault; see `scenarios language`")));
     };
     if trigger != FaultTrigger::Now {
         return Err(bad_input(format!(

@@ -78,11 +78,11 @@ pub fn render_html(cards: &[ScoreCard], setup_description: &str) -> String {
     )
 }
 
-fn render_scenario_result_cell(card: &ScoreCard, story: &str) -> String {
-    if let Some(sentence) = card.not_offered.get(story) {
+fn render_scenario_result_cell(card: &ScoreCard, scenario_name: &str) -> String {
+    if let Some(sentence) = card.not_offered.get(scenario_name) {
         return format!("<span class=\"neither\">not offered: {}</span>", escape_markup(sentence));
     }
-    card.runs.iter().filter(|run| run.story == story).map(render_run_details).collect()
+    card.runs.iter().filter(|run| run.story == scenario_name).map(render_run_details).collect()
 }
 
 fn render_run_details(run: &ScoredRun) -> String {

@@ -40,11 +40,11 @@ impl ConsoleReporter {
 }
 
 impl RunReporter for ConsoleReporter {
-    fn begin(&mut self, subject: &RunParameters, scenario: &Scenario) {
+    fn begin(&mut self, parameters: &RunParameters, scenario: &Scenario) {
         if self.brief {
             return;
         }
-        let RunParameters { scenario: name, world, seed, etcd_version, .. } = subject;
+        let RunParameters { scenario: name, world, seed, etcd_version, .. } = parameters;
         let story = scenario.story.first().map_or("", |line| line.as_str());
         self.print_line(&format!("{}  {story}", self.paint.bold(name)));
         let traffic = scenario.traffic.map_or("no traffic".to_owned(), |it| it.to_string());

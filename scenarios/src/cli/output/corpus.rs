@@ -9,15 +9,15 @@ use crate::{
     scenario::{Scenario, library::built_in_source},
 };
 
-/// Renders the page for these runs. `as_of` identifies the code version, such as a commit and a date.
+/// Renders the page for these runs. `code_version` identifies the code version, such as a commit and a date.
 #[must_use]
-pub fn render_markdown(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
+pub fn render_markdown(runs: &[(&Report, &Scenario)], code_version: &str) -> String {
     let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
     let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
     let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();
     let mut page = format!(
         "# Corpus\n\nEvery scenario, what it tests, and when it was last reproduced. Written by \
-         `scenarios run --all --page FILE --as-of TEXT`, as of {as_of}: {} of {} passed, {} \
+         `scenarios run --all --page FILE --as-of TEXT`, as of {code_version}: {} of {} passed, {} \
          scenario time, {} wall time.\n\n| scenario | description | world | etcd | scenario time \
          | wall time | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",
         passed.count(),
@@ -29,7 +29,7 @@ pub fn render_markdown(runs: &[(&Report, &Scenario)], as_of: &str) -> String {
         let subject = &run.subject;
         let story = scenario.story.first().map_or("", String::as_str);
         let reproduced = match run.verdict {
-            Verdict::Pass => as_of.to_owned(),
+            Verdict::Pass => code_version.to_owned(),
             other => format!("**{other}**"),
         };
         // Only built-in scenarios have a file in the repository to link to.

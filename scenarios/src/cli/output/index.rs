@@ -22,14 +22,14 @@ pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     html
 }
 
-/// Renders the HTML index of a fuzzing campaign's merged results. `link` maps a seed to its page's URL, if any.
+/// Renders the HTML index of a fuzzing campaign's merged results. `url_for_seed` maps a seed to its page's URL, if any.
 pub(crate) fn render_campaign_html(
     campaign: &CampaignResult<'_>,
-    link: impl Fn(u64) -> Option<String>,
+    url_for_seed: impl Fn(u64) -> Option<String>,
 ) -> String {
     let mut html = render_header(&campaign.headline(), campaign.verdict == Verdict::Pass);
     for failure in campaign.failures() {
-        let name = render_link(&failure.name, failure.seed.and_then(&link).as_deref());
+        let name = render_link(&failure.name, failure.seed.and_then(&url_for_seed).as_deref());
         let lines = std::iter::once(&failure.reason).chain(&failure.details);
         let lines: Vec<String> = lines.map(|line| escape_markup(line)).collect();
         html += &format!(

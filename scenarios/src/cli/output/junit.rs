@@ -64,12 +64,12 @@ pub(super) fn write_test_case(
     xml: &mut String,
     class: &str,
     name: &str,
-    time: f64,
-    failed: Option<&str>,
+    seconds: f64,
+    failure_message: Option<&str>,
 ) {
     let (class, name) = (escape_markup(class), escape_markup(name));
-    let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{time:.3}\"");
-    *xml += &match failed {
+    let head = format!("    <testcase classname=\"{class}\" name=\"{name}\" time=\"{seconds:.3}\"");
+    *xml += &match failure_message {
         None => format!("{head}/>\n"),
         Some(why) => {
             let (first, all) =

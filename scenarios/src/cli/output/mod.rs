@@ -25,7 +25,7 @@ use crate::{
 
 /// Displays the progress and results of scenario runs.
 pub trait RunReporter: Send {
-    fn begin(&mut self, subject: &RunParameters, scenario: &Scenario);
+    fn begin(&mut self, parameters: &RunParameters, scenario: &Scenario);
 
     fn event(&mut self, event: &RunEvent);
 

@@ -11,13 +11,13 @@ use crate::{
 };
 
 #[must_use]
-pub fn render_markdown(reports: &[Report], found: &[FuzzFailure], generated: u64) -> String {
+pub fn render_markdown(reports: &[Report], fuzz_failures: &[FuzzFailure], fuzz_run_count: u64) -> String {
     let suite = SuiteResult::from_reports(reports);
-    let (count, of, new) = (suite.failed.len(), suite.runs, found.len());
+    let (count, of, new) = (suite.failed.len(), suite.runs, fuzz_failures.len());
     let mut page = format!(
-        "### {count} of {of} scenario files and {new} of {generated} generated scenarios failed\n\n"
+        "### {count} of {of} scenario files and {new} of {fuzz_run_count} generated scenarios failed\n\n"
     );
-    page.extend(findings::failure_entries(&suite.failed, found).iter().map(render_failure));
+    page.extend(findings::failure_entries(&suite.failed, fuzz_failures).iter().map(render_failure));
     page + &known_failures_note(&suite)
 }
 

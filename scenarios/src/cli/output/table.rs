@@ -63,13 +63,13 @@ pub fn format_step_table(world: &str, steps: &[StepReport]) -> Vec<String> {
 
 fn row_cells(
     title: &str,
-    took: Duration,
-    wall: Duration,
+    scenario_time: Duration,
+    wall_time: Duration,
     calls: Option<&CallCounts>,
 ) -> [String; 5] {
     let kubernetes = format_call_counts(calls.map(|calls| &calls.kubernetes));
     let etcd = format_call_counts(calls.map(|calls| &calls.etcd));
-    [title.to_owned(), super::format_elapsed(took), format_short_duration(wall), kubernetes, etcd]
+    [title.to_owned(), super::format_elapsed(scenario_time), format_short_duration(wall_time), kubernetes, etcd]
 }
 
 fn add_call_counts(mut sum: CallCounts, more: &CallCounts) -> CallCounts {

@@ -22,15 +22,15 @@ pub(super) struct SoakCheckpoint {
 }
 
 impl SoakCheckpoint {
-    /// Returns a copy with this process's counts (`more`) and wall-clock time (`wall`) added to the totals.
-    pub(super) fn with_progress(&self, more: &SoakProgress, wall: Duration) -> Self {
+    /// Returns a copy with this process's counts (`progress`) and wall-clock time (`wall_time`) added to the totals.
+    pub(super) fn with_progress(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
         Self {
-            world: self.world + more.at,
-            wall: self.wall + wall,
-            episodes: self.episodes + more.episodes,
-            faults: self.faults + more.faults,
-            drills: self.drills + more.drills,
-            clients: self.clients.merge(more.clients),
+            world: self.world + progress.at,
+            wall: self.wall + wall_time,
+            episodes: self.episodes + progress.episodes,
+            faults: self.faults + progress.faults,
+            drills: self.drills + progress.drills,
+            clients: self.clients.merge(progress.clients),
             failed: self.failed.clone(),
         }
     }

@@ -45,19 +45,19 @@ impl CurrentEpisode {
     /// failure depends on earlier rounds, the scenario will not reproduce it; rerun the whole soak instead.
     pub(super) fn into_scenario_and_page(
         mut self,
-        beginning: &Scenario,
-        subject: RunParameters,
-        ran: RunOutcomeWithTrace,
-        wall: Duration,
+        initial_scenario: &Scenario,
+        parameters: RunParameters,
+        result: RunOutcomeWithTrace,
+        wall_time: Duration,
     ) -> (Scenario, String) {
-        let seed = subject.seed;
-        let report = self.recording.build_report(subject, ran, wall);
+        let seed = parameters.seed;
+        let report = self.recording.build_report(parameters, result, wall_time);
         let scenario = match self.episode {
             None => {
-                let run_as = ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() };
-                Scenario { run_as, ..beginning.clone() }
+                let run_as = ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
+                Scenario { run_as, ..initial_scenario.clone() }
             }
-            Some(episode) => standalone_scenario(beginning, &episode, seed, &report),
+            Some(episode) => standalone_scenario(initial_scenario, &episode, seed, &report),
         };
         let page = self.recording.render_page(&report, &scenario);
         (scenario, page)
@@ -72,7 +72,7 @@ pub(super) fn creation_step(count: u32) -> Step {
 }
 
 fn standalone_scenario(
-    beginning: &Scenario,
+    initial_scenario: &Scenario,
     episode: &Episode,
     seed: u64,
     report: &Report,
@@ -83,9 +83,9 @@ fn standalone_scenario(
             format!("Episode {} of `scenarios soak`, seed {seed}.", episode.number),
             format!("{}: {}", report.verdict, reason.replace('\n', " ").trim()),
         ],
-        run_as: ScenarioOptions { seed: Some(seed), ..beginning.run_as.clone() },
+        run_as: ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() },
         cluster: episode.cluster.clone(),
         steps: vec![creation_step(episode.cluster.size), episode.step.clone()],
-        ..beginning.clone()
+        ..initial_scenario.clone()
     }
 }

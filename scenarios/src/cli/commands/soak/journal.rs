@@ -71,8 +71,8 @@ impl SoakJournal {
     }
 
     /// Saves the checkpoint. A failure is only logged.
-    pub(super) fn save_checkpoint(&self, reached: &SoakCheckpoint) {
-        if let Err(error) = self.save_file(CHECKPOINT_FILE, &serde_json::json!(reached).to_string())
+    pub(super) fn save_checkpoint(&self, checkpoint: &SoakCheckpoint) {
+        if let Err(error) = self.save_file(CHECKPOINT_FILE, &serde_json::json!(checkpoint).to_string())
         {
             eprintln!("{error}");
         }

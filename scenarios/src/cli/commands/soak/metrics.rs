@@ -43,8 +43,8 @@ const NOT_FOUND_MESSAGE: &str = "not found; the metrics are at /metrics\n";
 pub(super) struct SoakMetrics(Arc<Mutex<(SoakCheckpoint, i64)>>);
 
 impl SoakMetrics {
-    pub(super) fn update(&self, reached: &SoakCheckpoint, database: i64) {
-        *self.0.lock() = (reached.clone(), database);
+    pub(super) fn update(&self, totals: &SoakCheckpoint, database_bytes: i64) {
+        *self.0.lock() = (totals.clone(), database_bytes);
     }
 
     /// Starts the metrics server on a background thread and returns its bound address.

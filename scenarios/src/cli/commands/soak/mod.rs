@@ -74,18 +74,18 @@ pub(super) fn run_soak(options: &cli::SoakArgs) -> Result<Verdict, CommandError>
     reporter.finish(ran.map_err(|failed| CommandError::Cannot(failed.to_string()))?)
 }
 
-fn report_already_finished(options: &cli::SoakArgs, reached: SoakCheckpoint) -> Verdict {
-    let (verdict, reason) = reached.failed.unzip();
+fn report_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpoint) -> Verdict {
+    let (verdict, reason) = checkpoint.failed.unzip();
     let verdict = verdict.unwrap_or(Verdict::Pass);
     if options.json {
-        let world_s = reached.world.as_secs();
+        let world_s = checkpoint.world.as_secs();
         let line =
             json!({"what": "verdict", "verdict": verdict, "reason": reason, "world_s": world_s});
         println!("{line}");
     } else {
         reason.iter().for_each(|reason| println!("why: {reason}"));
         let (verdict, elapsed) =
-            (verdict.to_string().to_uppercase(), reporter::format_duration(reached.world));
+            (verdict.to_string().to_uppercase(), reporter::format_duration(checkpoint.world));
         println!(
             "{verdict}  this soak run already ended after {elapsed}; omit --resume to start a new one"
         );
@@ -105,14 +105,14 @@ fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandE
 }
 
 /// Returns the arguments without `--resume`, `--seed`, `--days`, `--hours`, `--out`, `--metrics` and their values.
-fn strip_resume_args(mut typed: impl Iterator<Item = String>) -> Vec<String> {
+fn strip_resume_args(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
     let mut args = Vec::new();
-    while let Some(arg) = typed.next() {
+    while let Some(arg) = command_line.next() {
         match arg.split('=').next().unwrap_or_default() {
             "--resume" => {}
             "--seed" | "--days" | "--hours" | "--out" | "--metrics" => {
                 if !arg.contains('=') {
-                    typed.next();
+                    command_line.next();
                 }
             }
             _ => args.push(arg),
@@ -126,13 +126,13 @@ fn soak_run_parameters(
     options: &cli::SoakArgs,
     seed: u64,
     version: EtcdVersion,
-    lasting: Duration,
+    duration: Duration,
 ) -> RunParameters {
     let mut args = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
     if options.resume {
         args.extend(strip_resume_args(typed));
-        args.extend(["--hours".to_owned(), (lasting.as_secs_f64() / 3600.0).to_string()]);
+        args.extend(["--hours".to_owned(), (duration.as_secs_f64() / 3600.0).to_string()]);
     } else {
         args.extend(typed);
     }
@@ -151,7 +151,7 @@ fn soak_run_parameters(
 fn soak_config(
     options: &cli::SoakArgs,
     seed: u64,
-    kinds: Vec<Fault>,
+    fault_kinds: Vec<Fault>,
     upgrades: Vec<EtcdVersion>,
 ) -> SoakConfig {
     let hours = options.days * 24.0 + options.hours;
@@ -162,7 +162,7 @@ fn soak_config(
         report_every: options.report_every.duration(),
         episodes: Arc::new(GeneratedEpisodes {
             seed,
-            kinds,
+            kinds: fault_kinds,
             // Most real StorageClasses do not allow volume expansion.
             volumes_grow: options.world != WorldKind::Kube,
             // Filling the database would write gigabytes of real database files.
@@ -173,8 +173,8 @@ fn soak_config(
     }
 }
 
-fn upgrade_versions(chosen: &[EtcdVersion]) -> Vec<EtcdVersion> {
-    let mut upgrades = if chosen.is_empty() { UPGRADE_VERSIONS.to_vec() } else { chosen.to_vec() };
+fn upgrade_versions(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
+    let mut upgrades = if from_command_line.is_empty() { UPGRADE_VERSIONS.to_vec() } else { from_command_line.to_vec() };
     upgrades.sort_unstable();
     upgrades
 }

@@ -47,23 +47,23 @@ pub(super) struct SoakReporter<'a> {
 impl<'a> SoakReporter<'a> {
     pub(super) fn start(
         options: &'a cli::SoakArgs,
-        subject: RunParameters,
+        parameters: RunParameters,
         journal: Option<SoakJournal>,
-        beginning: &'a Scenario,
-        before: SoakCheckpoint,
+        initial_scenario: &'a Scenario,
+        resumed_from: SoakCheckpoint,
         metrics: SoakMetrics,
     ) -> Self {
         let mut reporter = Self {
             options,
-            subject,
+            subject: parameters,
             journal,
             next: options.report_every.duration(),
             began: real_monotonic_time(),
             last: None,
             database: 0,
-            beginning,
-            reached: before.clone(),
-            before,
+            beginning: initial_scenario,
+            reached: resumed_from.clone(),
+            before: resumed_from,
             metrics,
             episode: CurrentEpisode::default(),
             progress: ProgressSpinner::on_stderr(),
@@ -161,14 +161,14 @@ impl<'a> SoakReporter<'a> {
         self.log_and_print_record(&line, &format!("VIOLATION  {why}"));
     }
 
-    /// Appends `line` to the soak log, and prints either `line` (with `--json`) or `text`.
-    fn log_and_print_record(&mut self, line: &Value, text: &str) {
+    /// Appends `record` to the soak log, and prints either `record` (with `--json`) or `text`.
+    fn log_and_print_record(&mut self, record: &Value, text: &str) {
         self.progress.clear();
         if let Some(journal) = &mut self.journal {
-            journal.append_record(line);
+            journal.append_record(record);
         }
         if self.options.json {
-            println!("{line}");
+            println!("{record}");
         } else {
             println!("{text}");
         }
@@ -180,16 +180,16 @@ impl<'a> SoakReporter<'a> {
         }
     }
 
-    fn write_report(&mut self, reached: &SoakProgress, what: &str) {
+    fn write_report(&mut self, progress: &SoakProgress, record_type: &str) {
         let (wall, memory) = (self.reached.wall, memory_kib("self", "VmRSS:"));
-        let database = std::mem::take(&mut self.database).max(reached.database);
+        let database = std::mem::take(&mut self.database).max(progress.database);
         let reached = self.reached.clone();
         let clients = &reached.clients;
         // The normal interval between writes does not count as a stall.
         let pause = self.options.per.duration() / self.options.puts;
         let stall = Duration::from_millis(clients.longest_stall_ms).saturating_sub(pause);
         let mut line = json!({
-            "what": what,
+            "what": record_type,
             "world_s": reached.world.as_secs(),
             "wall_s": wall.as_secs_f64(),
             "episodes": reached.episodes,
@@ -225,9 +225,9 @@ impl<'a> SoakReporter<'a> {
         self.log_and_print_record(&line, &text);
     }
 
-    fn describe_exceeded_limit(&self, memory: Option<u64>, stall: Duration) -> Option<String> {
+    fn describe_exceeded_limit(&self, used_kib: Option<u64>, stall: Duration) -> Option<String> {
         let most = self.options.most_memory;
-        let memory = memory.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
+        let memory = used_kib.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         if let Some((has, most)) = memory {
             return Some(format!("{has} MiB of memory in use; the limit is {most} MiB"));
         }
@@ -236,9 +236,9 @@ impl<'a> SoakReporter<'a> {
         Some(format!("no write was acknowledged for {seconds:.1} s; the limit is {limit}"))
     }
 
-    pub(super) fn finish(mut self, ran: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {
+    pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {
         self.write_final_report();
-        let (outcome, interrupted) = (&ran.outcome, ran.outcome.interrupted);
+        let (outcome, interrupted) = (&result.outcome, result.outcome.interrupted);
         let (took, mut verdict, mut reason) =
             (self.before.world + outcome.took, outcome.verdict, outcome.reason.clone());
         if let (Verdict::Pass, Some((failed, why))) = (verdict, self.reached.failed.clone()) {
@@ -260,7 +260,7 @@ impl<'a> SoakReporter<'a> {
             text.extend(rule.map(|rule| format!("rule: {rule}")));
             text.extend(outcome.said.iter().cloned());
             text.extend(self.episode.episode_summary_lines());
-            text.extend(self.save_failed_episode(ran)?);
+            text.extend(self.save_failed_episode(result)?);
         }
         // The `kube` world reports an interruption as a crash, which must not be recorded as a failure.
         if let Some(why) = reason.filter(|_| !interrupted) {
@@ -274,12 +274,12 @@ impl<'a> SoakReporter<'a> {
         Ok(verdict)
     }
 
-    fn save_failed_episode(&self, ran: RunOutcomeWithTrace) -> Result<Vec<String>, CommandError> {
+    fn save_failed_episode(&self, result: RunOutcomeWithTrace) -> Result<Vec<String>, CommandError> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
         let wall = real_monotonic_time() - self.began;
         let (scenario, page) =
-            episode.into_scenario_and_page(self.beginning, self.subject.clone(), ran, wall);
+            episode.into_scenario_and_page(self.beginning, self.subject.clone(), result, wall);
         let name = format!("soak-{}", self.subject.seed);
         let file = journal.save_file(&format!("{name}.scenario"), &scenario.to_string())?;
         let page = journal.save_file(&format!("{name}.html"), &page)?;

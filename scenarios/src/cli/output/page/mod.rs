@@ -83,14 +83,14 @@ fn truncate_at_violation(report: &Report) -> Option<Report> {
 }
 
 /// Renders two timeline charts: a close-up, and the whole run. The close-up shows the last minutes of the run, or the
-/// minutes before the first invariant violation if there was one. `early` is the report up to that violation.
-fn render_charts(report: &Report, early: Option<&Report>, log: &RunLog) -> String {
+/// minutes before the first invariant violation if there was one. `until_violation` is the report up to that violation.
+fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog) -> String {
     let all = chart::render_chart(report, log, Duration::ZERO);
-    let (title, detail) = match early {
-        Some(early) => {
+    let (title, detail) = match until_violation {
+        Some(until_violation) => {
             let (log, from) =
-                (log.clipped_to_end_at(early.took), early.took.saturating_sub(DETAIL_CHART_SPAN));
-            ("Up to the first violation".to_owned(), chart::render_chart(early, &log, from))
+                (log.clipped_to_end_at(until_violation.took), until_violation.took.saturating_sub(DETAIL_CHART_SPAN));
+            ("Up to the first violation".to_owned(), chart::render_chart(until_violation, &log, from))
         }
         // A run barely longer than the detail window needs only one chart.
         None if report.took < DETAIL_CHART_SPAN.mul_f64(1.25) => return all,
