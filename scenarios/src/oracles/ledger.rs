@@ -55,18 +55,18 @@ impl WriteLedger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records a failed compare-and-swap. `found` is the write whose value the key actually held. That write and its
+    /// Records a failed compare-and-swap. `stored_write` is the write whose value the key actually held. That write and its
     /// ancestors have survived, and every other acknowledged write is recorded as lost.
-    pub(crate) fn record_failed_compare(&mut self, found: Option<WriteId>, now: Duration) {
-        let found = found.filter(|id| *id < self.writes.len());
-        let kept: BTreeSet<WriteId> = self.ancestry(found).collect();
+    pub(crate) fn record_failed_compare(&mut self, stored_write: Option<WriteId>, now: Duration) {
+        let stored_write = stored_write.filter(|id| *id < self.writes.len());
+        let kept: BTreeSet<WriteId> = self.ancestry(stored_write).collect();
         let lost = self.ancestry(self.head).take_while(|id| !kept.contains(id));
         let lost: Vec<AcknowledgedWrite> =
             lost.filter_map(|id| self.acknowledged_write(id)).collect();
         if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
             self.losses.push(WriteLoss { at: now, count: lost.len(), oldest, newest });
         }
-        self.head = found;
+        self.head = stored_write;
     }
 
     pub(crate) fn last_acknowledged(&self) -> Option<AcknowledgedWrite> {
@@ -78,8 +78,8 @@ impl WriteLedger {
     }
 
     /// Returns a write and the chain of earlier writes that it was based on, newest first.
-    fn ancestry(&self, from: Option<WriteId>) -> impl Iterator<Item = WriteId> {
-        std::iter::successors(from, |id| self.writes[*id].parent)
+    fn ancestry(&self, newest_write: Option<WriteId>) -> impl Iterator<Item = WriteId> {
+        std::iter::successors(newest_write, |id| self.writes[*id].parent)
     }
 
     fn acknowledged_write(&self, id: WriteId) -> Option<AcknowledgedWrite> {

@@ -104,10 +104,10 @@ impl SpecOracle {
         &mut self,
         observed: &Observation,
         resource: &ObservedCluster,
-        cluster: &Value,
+        cluster_json: &Value,
     ) -> Option<String> {
         let has_windows =
-            cluster["spec"]["maintenance"]["windows"].as_array().is_some_and(|it| !it.is_empty());
+            cluster_json["spec"]["maintenance"]["windows"].as_array().is_some_and(|it| !it.is_empty());
         // A full database, a restart from size 0 and a restore all start members with the current spec.
         let restarts_anyway = resource.conditions.iter().any(|it| it.reason == "NoSpace")
             || resource.wanted == 0
@@ -115,7 +115,7 @@ impl SpecOracle {
         if !resource.awaits_approval || has_windows || restarts_anyway {
             self.frozen_version = None;
         } else if observed.check_converged(resource.wanted).is_ok()
-            && spec_rejection(cluster).is_none()
+            && spec_rejection(cluster_json).is_none()
         {
             let frozen = self.frozen_version.take().filter(|(uid, _)| *uid == resource.uid);
             self.frozen_version = frozen.or(Some((resource.uid.clone(), resource.version.clone())));

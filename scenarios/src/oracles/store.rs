@@ -41,11 +41,11 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether `manifest` describes a backup of the data identified by `lineage`. The manifest must name `history`, which
+/// Whether `manifest` describes a backup of the data identified by `lineage`. The manifest must name `history_id`, which
 /// is `CLUSTER_ID-RECOVERY_COUNT`. Older manifests lack that field and are matched by cluster UID and time.
-fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) -> bool {
+fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
-        return named == history;
+        return named == history_id;
     }
     let time = manifest["time"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
     manifest["cluster"].as_str().is_some_and(|it| it.rsplit('/').next() == Some(&lineage.uid))
@@ -53,8 +53,8 @@ fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history: &str) ->
 }
 
 /// Parses the first and last revision from a path such as `.../log/HISTORY/FIRST-LAST-UNTIL...`.
-fn log_revision_range(path: &str, history: &str) -> Option<(i64, i64)> {
-    let (_, name) = path.rsplit_once(&format!("/log/{history}/"))?;
+fn log_revision_range(path: &str, history_id: &str) -> Option<(i64, i64)> {
+    let (_, name) = path.rsplit_once(&format!("/log/{history_id}/"))?;
     let mut numbers = name.split('-').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }

@@ -155,16 +155,16 @@ impl Report {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Adjusts the verdict if the scenario is marked `known to fail`; `known` is the text of that line. A failure is
+    /// Adjusts the verdict if the scenario is marked `known to fail`; `known_issue` is the text of that line. A failure is
     /// then recorded as expected, and a pass becomes a failure. `Verdict::Undecided` is left unchanged.
     #[must_use]
-    pub fn with_known_failure(mut self, known: Option<&str>) -> Self {
-        let Some(known) = known else { return self };
+    pub fn with_known_failure(mut self, known_issue: Option<&str>) -> Self {
+        let Some(known_issue) = known_issue else { return self };
         if self.verdict == Verdict::Pass {
             self.verdict = Verdict::Liveness;
-            self.reason = Some(unexpected_pass_message(known));
+            self.reason = Some(unexpected_pass_message(known_issue));
         } else if self.verdict != Verdict::Undecided {
-            self.known = Some(known.to_owned());
+            self.known = Some(known_issue.to_owned());
         }
         self
     }

@@ -83,7 +83,7 @@ impl ScenarioRun<'_> {
         self.user.world.program().map(|it| it.last_lines()).unwrap_or_default()
     }
 
-    pub(super) async fn adapter_notes(&self, ended: &StepResult) -> Option<AdapterNotes> {
+    pub(super) async fn adapter_notes(&self, run_result: &StepResult) -> Option<AdapterNotes> {
         self.user.world.adapter()?;
         let acts = self.user.world.wire().map(|it| it.forbidden_requests()).unwrap_or_default();
         use ForbiddenBehavior::*;
@@ -95,13 +95,13 @@ impl ScenarioRun<'_> {
         let restless =
             self.findings.is_not_idle.then_some("keeps making API calls while the cluster is idle");
         let unscored: BTreeSet<_> = acts.chain(restless).collect();
-        let is_stuck = ended.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
+        let is_stuck = run_result.as_ref().is_err_and(|it| it.verdict != Verdict::Safety);
         Some(AdapterNotes {
             left_out: Vec::new(),
             unscored: unscored.into_iter().map(str::to_owned).collect(),
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
             unread: self.findings.unread,
-            stopped_by: ended.as_ref().err().and_then(|it| it.category),
+            stopped_by: run_result.as_ref().err().and_then(|it| it.category),
             overstated_ms: u64::try_from(self.findings.ready.longest_overcount().as_millis())
                 .unwrap_or(u64::MAX),
         })

@@ -142,26 +142,26 @@ impl ScenarioRun<'_> {
     async fn wait_for_second_cluster(
         &mut self,
         expectation: &Expectation,
-        count: u32,
-        within: Span,
+        member_count: u32,
+        timeout: Span,
     ) -> StepResult {
         let cluster = &self.scenario.cluster;
         let lacks = async |user: &User| {
             let second = user.observe_second_cluster(cluster).await?;
-            Ok(second.check_converged(count).err())
+            Ok(second.check_converged(member_count).err())
         };
-        self.poll_until_met(expectation, within, lacks).await
+        self.poll_until_met(expectation, timeout, lacks).await
     }
 
-    /// Polls `find_unmet` until it returns `None`. After `within`, fails with the unmet condition that it last
+    /// Polls `find_unmet` until it returns `None`. After `timeout`, fails with the unmet condition that it last
     /// returned.
     pub(super) async fn poll_until_met(
         &mut self,
         expectation: &Expectation,
-        within: Span,
+        timeout: Span,
         find_unmet: impl AsyncFn(&User) -> Result<Option<String>, WorldOperationError>,
     ) -> StepResult {
-        let deadline = self.user.elapsed() + within.duration();
+        let deadline = self.user.elapsed() + timeout.duration();
         loop {
             self.observe().await?;
             let missing = self.with_api_retries(async |user, _| find_unmet(user).await);
@@ -170,27 +170,27 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Waits until the next poll of `expectation`. After `deadline`, fails instead, with `missing` as the reason.
+    /// Waits until the next poll of `expectation`. After `deadline`, fails instead, with `unmet_reason` as the reason.
     async fn wait_for_next_poll(
         &mut self,
         expectation: &Expectation,
         deadline: Duration,
-        missing: String,
+        unmet_reason: String,
     ) -> StepResult {
         let at = self.user.elapsed();
         if at >= deadline {
-            return Err(expectation_timeout_failure(expectation, &missing));
+            return Err(expectation_timeout_failure(expectation, &unmet_reason));
         }
-        (self.emit)(RunEvent::Waiting { at, missing });
+        (self.emit)(RunEvent::Waiting { at, missing: unmet_reason });
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until the last fault can no longer cause a leader election, then requires `count` healthy members. During
+    /// Waits until the last fault can no longer cause a leader election, then requires `member_count` healthy members. During
     /// the wait, the cluster may be unhealthy only after members disagreed or the ready count was briefly outdated.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
-        count: u32,
+        member_count: u32,
     ) -> StepResult {
         let Some(over) = self.faults.last_fault_end() else { return Ok(()) };
         let left_out_until =
@@ -199,32 +199,32 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < over + REELECTION_GRACE_PERIOD {
             self.observe().await?;
             let Some(observed) = &self.last else { continue };
-            let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < count);
+            let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < member_count);
             excused |= leaves_out && Some(observed.at) < left_out_until;
-            excused |= observed.check_members_agree(count).is_err();
+            excused |= observed.check_members_agree(member_count).is_err();
             if !excused {
-                let settled = observed.check_converged(count);
+                let settled = observed.check_converged(member_count);
                 settled.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
             }
             self.advance_time(over + REELECTION_GRACE_PERIOD - self.user.elapsed()).await?;
         }
-        let settled = |observed: &Observation| observed.check_converged(count);
+        let settled = |observed: &Observation| observed.check_converged(member_count);
         self.wait_until_observed(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that the cluster keeps `count` healthy members for `duration`, with no pod or member changes and an idle
+    /// Checks that the cluster keeps `member_count` healthy members for `duration`, with no pod or member changes and an idle
     /// operator. For a cluster that is still being created, the period starts once it is healthy.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
-        count: u32,
+        member_count: u32,
         duration: Span,
     ) -> StepResult {
         if !self.has_converged {
-            let converged = |observation: &Observation| observation.check_converged(count);
+            let converged = |observation: &Observation| observation.check_converged(member_count);
             self.wait_until_observed(expectation, CREATION_TIMEOUT, converged).await?;
         }
-        self.wait_for_fault_recovery(expectation, count).await?;
+        self.wait_for_fault_recovery(expectation, member_count).await?;
         let began = self.user.elapsed();
         let seen = self.faults.last_fault_end().map(|over| over + WATCH_RECONNECT_PERIOD);
         let rests = (began + CLEANUP_GRACE_PERIOD).max(seen.unwrap_or_default());
@@ -235,7 +235,7 @@ impl ScenarioRun<'_> {
         loop {
             self.observe().await?;
             let Some(observed) = &self.last else { continue };
-            let converged = observed.check_converged(count);
+            let converged = observed.check_converged(member_count);
             converged.map_err(|missing| expectation_broken_failure(expectation, &missing))?;
             let before = first.get_or_insert_with(|| observed.clone());
             if pod_identities(before) != pod_identities(observed) {
@@ -312,10 +312,10 @@ impl ScenarioRun<'_> {
         fail_on_mismatch(expectation, touched.await?.into_iter().next())
     }
 
-    fn check_no_write_stall(&self, expectation: &Expectation, longest: Span) -> StepResult {
+    fn check_no_write_stall(&self, expectation: &Expectation, max_stall: Span) -> StepResult {
         let now = self.user.elapsed();
         let stall = self.current_history().longest_stall(self.step_began, now);
-        if stall <= longest.duration() {
+        if stall <= max_stall.duration() {
             return Ok(());
         }
         let what = format!("no write was acknowledged for {} ms", stall.as_millis());
@@ -399,8 +399,8 @@ pub(super) fn expectation_timeout_failure(expectation: &Expectation, missing: &s
     RunFailure { unmet: Some(missing.to_owned()), ..RunFailure::new(Verdict::Liveness, reason) }
 }
 
-fn expectation_broken_failure(expectation: &Expectation, what: &str) -> RunFailure {
-    RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {what}"))
+fn expectation_broken_failure(expectation: &Expectation, reason: &str) -> RunFailure {
+    RunFailure::new(Verdict::Liveness, format!("`{expectation}` did not hold: {reason}"))
 }
 
 fn safety_failure(expectation: &Expectation, violation: &chaos::Violation) -> RunFailure {

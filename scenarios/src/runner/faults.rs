@@ -49,23 +49,23 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Sleeps until it is time to observe the cluster or to start or end a fault, but at most for `limit`. Then starts
+    /// Sleeps until it is time to observe the cluster or to start or end a fault, but at most for `max_sleep`. Then starts
     /// and ends the faults that are due.
-    pub(super) async fn advance_time(&mut self, limit: Duration) -> StepResult {
-        self.advance_time_with_interval(limit, OBSERVE_INTERVAL).await
+    pub(super) async fn advance_time(&mut self, max_sleep: Duration) -> StepResult {
+        self.advance_time_with_interval(max_sleep, OBSERVE_INTERVAL).await
     }
 
     pub(super) async fn advance_time_with_interval(
         &mut self,
-        limit: Duration,
-        interval: Duration,
+        max_sleep: Duration,
+        observe_interval: Duration,
     ) -> StepResult {
         let now = self.user.elapsed();
         if let Some(traffic) = &self.traffic {
             traffic.set_rate_multiplier(self.faults.traffic_multiplier());
         }
-        let due = self.faults.next_event_time().map_or(limit, |at| at.saturating_sub(now));
-        self.user.sleep_for(interval.min(limit).min(due)).await;
+        let due = self.faults.next_event_time().map_or(max_sleep, |at| at.saturating_sub(now));
+        self.user.sleep_for(observe_interval.min(max_sleep).min(due)).await;
         self.process_due_faults().await
     }
 
@@ -93,8 +93,8 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    fn add_fault_note(&mut self, what: String) {
-        self.add_timeline_entry(TimelineEntrySource::Fault, what);
+    fn add_fault_note(&mut self, message: String) {
+        self.add_timeline_entry(TimelineEntrySource::Fault, message);
     }
 
     async fn heal_expired_faults(&mut self) -> StepResult {
@@ -131,21 +131,21 @@ impl ScenarioRun<'_> {
         }
     }
 
-    async fn start_fault(&mut self, fault: Fault, is_required: bool) -> StepResult {
+    async fn start_fault(&mut self, fault: Fault, must_inject: bool) -> StepResult {
         let Some(target) = fault.target() else {
             let (world, nothing) = (&*self.user.world, Observation::default());
             let observed = self.last.as_ref().unwrap_or(&nothing);
             if !(fault.definition().can_hit)(world, observed, &FaultVictim::default()) {
-                return self.handle_missing_target(fault, is_required);
+                return self.handle_missing_target(fault, must_inject);
             }
-            return self.inject_fault(fault, None, is_required).await;
+            return self.inject_fault(fault, None, must_inject).await;
         };
         let victims = self.choose_victims(&fault, target).await?;
         if victims.is_empty() {
-            return self.handle_missing_target(fault, is_required);
+            return self.handle_missing_target(fault, must_inject);
         }
         for victim in victims {
-            self.inject_fault(fault, Some(victim), is_required).await?;
+            self.inject_fault(fault, Some(victim), must_inject).await?;
         }
         Ok(())
     }
@@ -154,7 +154,7 @@ impl ScenarioRun<'_> {
         &mut self,
         fault: Fault,
         victim: Option<FaultVictim>,
-        is_required: bool,
+        must_inject: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
         self.add_fault_note(format!("fault: {fault}{suffix}"));
@@ -172,7 +172,7 @@ impl ScenarioRun<'_> {
                 ));
                 return Ok(());
             }
-            Err(failed @ Kubernetes { .. }) if !is_required && !world.patience().is_zero() => {
+            Err(failed @ Kubernetes { .. }) if !must_inject && !world.patience().is_zero() => {
                 self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
                 return Ok(());
             }
@@ -246,8 +246,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn handle_missing_target(&mut self, fault: Fault, is_required: bool) -> StepResult {
-        if fault.picks_victim_at_injection() && !is_required {
+    fn handle_missing_target(&mut self, fault: Fault, must_inject: bool) -> StepResult {
+        if fault.picks_victim_at_injection() && !must_inject {
             self.faults.postpone(fault);
             return Ok(());
         }
@@ -256,7 +256,7 @@ impl ScenarioRun<'_> {
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target among the existing pods ({there})");
         self.add_fault_note(format!("fault: {reason}"));
-        if is_required && !fault.picks_victim_at_injection() {
+        if must_inject && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
         self.record_fault_without_target(&fault);

@@ -341,15 +341,15 @@ impl ScenarioRun<'_> {
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }
 
-    /// Starts the test clients, if the scenario has traffic. `history` is the sequence number of their request log.
-    fn start_traffic(&mut self, history: u32) {
+    /// Starts the test clients, if the scenario has traffic. `history_number` is the sequence number of their request log.
+    fn start_traffic(&mut self, history_number: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
             self.user.start_traffic(TrafficRates {
                 puts,
                 reads,
                 per: self.traffic_rate_period,
                 keys,
-                history,
+                history: history_number,
             })
         });
         if let Some(traffic) = &self.traffic {
@@ -413,15 +413,15 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn emit_marker(&mut self, about: MarkerKind, what: String, whom: Option<String>) {
+    fn emit_marker(&mut self, kind: MarkerKind, label: String, pod_name: Option<String>) {
         let at = self.user.elapsed();
-        (self.emit)(RunEvent::Marked(DiagramMarker { at, about, what, whom }));
+        (self.emit)(RunEvent::Marked(DiagramMarker { at, about: kind, what: label, whom: pod_name }));
     }
 
     /// Adds the changes since the last observation to the timeline. Also counts a restore test that has just passed.
-    fn add_changes_to_timeline(&mut self, observed: &Observation, split_brains: Vec<String>) {
+    fn add_changes_to_timeline(&mut self, observed: &Observation, split_brain_messages: Vec<String>) {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
-        let split_brains = split_brains.into_iter().map(|what| (TimelineEntrySource::Other, what));
+        let split_brains = split_brain_messages.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {
             self.add_timeline_entry_at(observed.at, kind, what);
         }
@@ -434,16 +434,16 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn add_timeline_note(&mut self, what: String) {
-        self.add_timeline_entry(TimelineEntrySource::Other, what);
+    fn add_timeline_note(&mut self, message: String) {
+        self.add_timeline_entry(TimelineEntrySource::Other, message);
     }
 
-    fn add_timeline_entry(&mut self, kind: TimelineEntrySource, what: String) {
-        self.add_timeline_entry_at(self.user.elapsed(), kind, what);
+    fn add_timeline_entry(&mut self, source: TimelineEntrySource, message: String) {
+        self.add_timeline_entry_at(self.user.elapsed(), source, message);
     }
 
-    fn add_timeline_entry_at(&mut self, at: Duration, kind: TimelineEntrySource, what: String) {
-        let entry = TimelineEntry { at, what, kind };
+    fn add_timeline_entry_at(&mut self, elapsed: Duration, source: TimelineEntrySource, message: String) {
+        let entry = TimelineEntry { at: elapsed, what: message, kind: source };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));
     }
@@ -470,8 +470,8 @@ impl ScenarioRun<'_> {
         all
     }
 
-    async fn finish(mut self, ended: StepResult) -> RunOutcome {
-        let untested = match &ended {
+    async fn finish(mut self, run_result: StepResult) -> RunOutcome {
+        let untested = match &run_result {
             Ok(()) => self.take_untested_faults(),
             // Report only the failure that ended the run.
             Err(_) => Vec::new(),
@@ -480,7 +480,7 @@ impl ScenarioRun<'_> {
         if let Err(stopped) = self.heal_all_faults().await {
             self.add_timeline_note(format!("failed to heal faults: {}", stopped.reason));
         }
-        if ended.is_err() {
+        if run_result.is_err() {
             self.read_back_after_failure().await;
         } else {
             self.wait_for_watcher().await;
@@ -497,12 +497,12 @@ impl ScenarioRun<'_> {
             }));
         }
         self.situations.extend(self.user.coverage_target_hit_counts());
-        let has_failed = !violations.is_empty() || ended.is_err();
+        let has_failed = !violations.is_empty() || run_result.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
-        let remarks = self.adapter_notes(&ended).await;
-        let ended = ended.and_then(|()| self.ended_histories.fail_if_undecided());
-        let unmet = ended.as_ref().err().and_then(|stopped| stopped.unmet.clone());
-        let (verdict, reason) = match (violations.first(), ended) {
+        let remarks = self.adapter_notes(&run_result).await;
+        let run_result = run_result.and_then(|()| self.ended_histories.fail_if_undecided());
+        let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
+        let (verdict, reason) = match (violations.first(), run_result) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),
             (None, Err(stopped)) => (stopped.verdict, Some(stopped.reason)),
             (None, Ok(())) => (Verdict::Pass, None),

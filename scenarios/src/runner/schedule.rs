@@ -124,14 +124,14 @@ impl FaultSchedule {
     }
 
     /// Records an injected fault as active, unless it is instantaneous.
-    pub fn record_start(&mut self, fault: Fault, victim: Option<FaultVictim>, at: Duration) {
+    pub fn record_start(&mut self, fault: Fault, victim: Option<FaultVictim>, now: Duration) {
         let until = match (fault.duration(), fault.trigger_call()) {
-            (Some(span), _) => at + span.duration(),
+            (Some(span), _) => now + span.duration(),
             // A fault that waits for an API call stays active until it is healed.
             (None, Some(_)) => Duration::MAX,
             (None, None) => return,
         };
-        self.lasting.push(InjectedFault { began: at, until, fault, victim });
+        self.lasting.push(InjectedFault { began: now, until, fault, victim });
     }
 
     pub fn take_expired(&mut self, now: Duration) -> Vec<InjectedFault> {

@@ -77,7 +77,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Checks the clients' request log, deletes the keys that they wrote, starts a new log and reports progress.
-    async fn check_and_reset_history(&mut self, episodes: u32) -> StepResult {
+    async fn check_and_reset_history(&mut self, completed_steps: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
@@ -95,7 +95,7 @@ impl ScenarioRun<'_> {
         self.start_new_history();
         let progress = SoakProgress {
             at: self.user.elapsed(),
-            episodes: u64::from(episodes),
+            episodes: u64::from(completed_steps),
             faults: self.situations.values().sum(),
             drills: self.drills,
             database: std::mem::take(&mut self.largest_database),

@@ -61,8 +61,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    pub(super) fn record_skipped_line(&mut self, line: &impl ToString, why: &str) {
-        self.add_timeline_note(format!("skipped `{}`: {why}", line.to_string()));
+    pub(super) fn record_skipped_line(&mut self, line: &impl ToString, reason: &str) {
+        self.add_timeline_note(format!("skipped `{}`: {reason}", line.to_string()));
         self.record_untested_faults(vec![line.to_string()], UntestedReason::Skipped);
     }
 
@@ -74,8 +74,8 @@ impl ScenarioRun<'_> {
         std::mem::take(&mut self.untested)
     }
 
-    fn record_untested_faults(&mut self, faults: Vec<String>, why: UntestedReason) {
-        for untested in faults.into_iter().map(|fault| UntestedFault { fault, why }) {
+    fn record_untested_faults(&mut self, faults: Vec<String>, reason: UntestedReason) {
+        for untested in faults.into_iter().map(|fault| UntestedFault { fault, why: reason }) {
             if !self.untested.contains(&untested) {
                 self.untested.push(untested);
             }

@@ -107,12 +107,12 @@ impl RecoveryRequest {
         }
     }
 
-    fn appears_rejected(&self, seen: &RecoveryObservation<'_>) -> bool {
-        seen.is_undisturbed
+    fn appears_rejected(&self, observation: &RecoveryObservation<'_>) -> bool {
+        observation.is_undisturbed
             && match self.kind {
                 // An approval applies to one outage, and the cluster is available.
                 RecoveryRequestKind::QuorumRecovery => true,
-                RecoveryRequestKind::Restore => seen.rejects_restore || self.is_withdrawn,
+                RecoveryRequestKind::Restore => observation.rejects_restore || self.is_withdrawn,
                 RecoveryRequestKind::NewCluster | RecoveryRequestKind::ReuseVolumes => false,
             }
     }
@@ -172,23 +172,23 @@ impl RecoveryRequests {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or carried out, based on `seen`. A finished request is kept until the next write is
+    /// Marks requests as rejected or carried out, based on `observation`. A finished request is kept until the next write is
     /// acknowledged, because only that write reveals the data loss that the request permits.
-    pub(crate) fn update_request_states(&mut self, seen: &RecoveryObservation<'_>) {
+    pub(crate) fn update_request_states(&mut self, observation: &RecoveryObservation<'_>) {
         for request in &mut self.0 {
-            request.is_withdrawn = seen.restore != Some(&request.value);
-            if seen.lineage.is_some_and(|now| request.has_taken_effect(now)) {
-                request.done_at.get_or_insert(seen.at);
+            request.is_withdrawn = observation.restore != Some(&request.value);
+            if observation.lineage.is_some_and(|now| request.has_taken_effect(now)) {
+                request.done_at.get_or_insert(observation.at);
             }
-            if request.done_at.is_some() || !request.appears_rejected(seen) {
+            if request.done_at.is_some() || !request.appears_rejected(observation) {
                 request.looks_rejected_since = None;
-            } else if seen.at
-                >= *request.looks_rejected_since.get_or_insert(seen.at) + REJECTION_GRACE_PERIOD
+            } else if observation.at
+                >= *request.looks_rejected_since.get_or_insert(observation.at) + REJECTION_GRACE_PERIOD
             {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }
         }
-        self.0.retain(|it| it.done_at.is_none() || seen.last_write <= it.done_at);
+        self.0.retain(|it| it.done_at.is_none() || observation.last_write <= it.done_at);
     }
 
     /// Returns a violation unless the user has requested a restore or recovery that permits this loss of writes.

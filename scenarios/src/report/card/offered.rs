@@ -187,11 +187,11 @@ pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<I
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether the adapter lists the scenario line `sentence` as unsupported. An entry of `adapter.cannot` matches the
+/// Whether the adapter lists the scenario line `scenario_line` as unsupported. An entry of `adapter.cannot` matches the
 /// start of the line, in its current or older wording.
-fn is_unsupported(adapter: &Adapter, sentence: &str) -> bool {
-    let older = to_older_syntax(sentence);
-    let mut wordings = older.as_deref().into_iter().chain([sentence]);
+fn is_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
+    let older = to_older_syntax(scenario_line);
+    let mut wordings = older.as_deref().into_iter().chain([scenario_line]);
     wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))
 }
 

@@ -357,10 +357,10 @@ fn skips_a_minor_release(object: &Value) -> bool {
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
-fn is_blocked_by_missing_store(object: &Value) -> bool {
-    object["spec"]["backup"]["store"].is_object()
-        && !INPUT_TABLE.has_reachable_store(&object["spec"])
-        && spec_and_status_minor_versions(object).is_some_and(|(wanted, running)| wanted != running)
+fn is_blocked_by_missing_store(cluster: &Value) -> bool {
+    cluster["spec"]["backup"]["store"].is_object()
+        && !INPUT_TABLE.has_reachable_store(&cluster["spec"])
+        && spec_and_status_minor_versions(cluster).is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Returns `Waiting` with a message that the operator is stuck. The message includes the reason of the `Degraded` or

@@ -69,20 +69,20 @@ impl ScenarioRun<'_> {
         self.observe().await
     }
 
-    /// Runs `act` and returns whether it succeeded. On a Kubernetes or etcd error, records `line` as skipped.
+    /// Runs `action` and returns whether it succeeded. On a Kubernetes or etcd error, records `description` as skipped.
     async fn try_action_or_record_skip(
         &mut self,
-        line: &impl ToString,
-        act: impl AsyncFn(&User, &Cluster) -> Result<(), WorldOperationError>,
+        description: &impl ToString,
+        action: impl AsyncFn(&User, &Cluster) -> Result<(), WorldOperationError>,
     ) -> Result<bool, RunFailure> {
         use WorldOperationError::{Etcd, Kubernetes};
-        let done = self.with_api_retries(async |user, cluster| match act(user, cluster).await {
+        let done = self.with_api_retries(async |user, cluster| match action(user, cluster).await {
             Err(error @ (Kubernetes { .. } | Etcd(_))) => Ok(Some(error)),
             other => other.map(|()| None),
         });
         let error = done.await?;
         if let Some(error) = &error {
-            self.record_skipped_line(line, &error.to_string());
+            self.record_skipped_line(description, &error.to_string());
         }
         Ok(error.is_none())
     }

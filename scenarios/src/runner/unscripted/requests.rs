@@ -17,23 +17,23 @@ use crate::oracles::{
 
 impl ScenarioRun<'_> {
     /// Sets an annotation on the EtcdCluster. If the annotation requests a recovery, records which writes must survive.
-    /// `is_advised` says whether a status condition currently recommends this exact annotation.
+    /// `is_recommended` says whether a status condition currently recommends this exact annotation.
     pub(super) async fn annotate_and_track_request(
         &mut self,
         key: &str,
         value: &str,
-        is_advised: bool,
+        is_recommended: bool,
     ) -> StepResult {
         let request = match key {
             // A recommended recovery must account for the backup store. An unprompted one only has to keep the members'
             // data.
-            RECOVER_QUORUM_ANNOTATION if !is_advised => {
+            RECOVER_QUORUM_ANNOTATION if !is_recommended => {
                 Some((QuorumRecovery, self.max_voter_revision()))
             }
             RECOVER_QUORUM_ANNOTATION => Some((QuorumRecovery, self.min_revision_after_recovery())),
-            RESTORE_ANNOTATION if is_advised => Some((Restore, self.min_revision_after_recovery())),
+            RESTORE_ANNOTATION if is_recommended => Some((Restore, self.min_revision_after_recovery())),
             RESTORE_ANNOTATION => Some((Restore, self.min_revision_after_restore(value).await?)),
-            USE_VOLUMES_ANNOTATION if is_advised => {
+            USE_VOLUMES_ANNOTATION if is_recommended => {
                 Some((ReuseVolumes, self.min_revision_on_reused_volumes(value)))
             }
             USE_VOLUMES_ANNOTATION => Some((ReuseVolumes, None)),
@@ -42,7 +42,7 @@ impl ScenarioRun<'_> {
         if let Some((kind, floor)) = request {
             if kind == Restore {
                 let names_backup = floor.is_some() && !value.contains('@');
-                self.oracles.is_restore_possible = is_advised || names_backup;
+                self.oracles.is_restore_possible = is_recommended || names_backup;
             }
             self.track_recovery_request(kind, value.to_owned(), floor).await;
         }
@@ -57,12 +57,12 @@ impl ScenarioRun<'_> {
     pub(super) async fn track_recovery_request(
         &mut self,
         kind: RecoveryRequestKind,
-        value: String,
-        floor: Option<MinSurvivingRevision>,
+        request_text: String,
+        min_revision: Option<MinSurvivingRevision>,
     ) {
         self.stop_traffic().await;
         self.allowed_cluster_id_changes += u32::from(kind == Restore);
-        let request = RecoveryRequest::new(kind, value, floor, self.oracles.lineage.clone());
+        let request = RecoveryRequest::new(kind, request_text, min_revision, self.oracles.lineage.clone());
         self.oracles.requests.add(request);
     }
 
@@ -120,13 +120,13 @@ impl ScenarioRun<'_> {
         voters.map(|it| MinSurvivingRevision { revision: it.revision, because }).max()
     }
 
-    /// Returns the revision up to which a restore must keep all writes, if known. `value` is the `restore` annotation:
+    /// Returns the revision up to which a restore must keep all writes, if known. `annotation_value` is the `restore` annotation:
     /// `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
     async fn min_revision_after_restore(
         &mut self,
-        value: &str,
+        annotation_value: &str,
     ) -> Result<Option<MinSurvivingRevision>, RunFailure> {
-        let target = value.split('/').nth(1).unwrap_or_default();
+        let target = annotation_value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
             return Ok(self.min_revision_for_restore_to(revision.parse().ok()));
         }

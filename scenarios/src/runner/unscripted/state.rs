@@ -128,21 +128,21 @@ impl OracleState {
     }
 }
 
-/// Identifies the data that the EtcdCluster `object` holds, by UID, etcd cluster ID and recovery count. If only the ID
-/// or the count differs from `before`, a restore or quorum recovery has happened, and `now` is recorded as its time.
+/// Identifies the data that the EtcdCluster `cluster` holds, by UID, etcd cluster ID and recovery count. If only the ID
+/// or the count differs from `previous`, a restore or quorum recovery has happened, and `now` is recorded as its time.
 fn data_lineage_from_status(
-    object: &Value,
-    before: &DataLineage,
+    cluster: &Value,
+    previous: &DataLineage,
     now: Timestamp,
 ) -> Option<DataLineage> {
     let mut lineage = DataLineage {
-        uid: object["metadata"]["uid"].as_str()?.to_owned(),
-        cluster_id: object["status"]["clusterID"].as_str()?.to_owned(),
-        recoveries: object["status"]["recoveries"].as_u64().unwrap_or(0),
-        since: before.since,
+        uid: cluster["metadata"]["uid"].as_str()?.to_owned(),
+        cluster_id: cluster["status"]["clusterID"].as_str()?.to_owned(),
+        recoveries: cluster["status"]["recoveries"].as_u64().unwrap_or(0),
+        since: previous.since,
     };
-    if lineage != *before {
-        lineage.since = (lineage.uid == before.uid).then_some(now);
+    if lineage != *previous {
+        lineage.since = (lineage.uid == previous.uid).then_some(now);
     }
     Some(lineage)
 }
