@@ -1,6 +1,6 @@
 //! The command-line interface: subcommands, options and help text.
 //!
-//! Invariant: when the program prints a command that reproduces a run, that command uses no internal options.
+//! Invariant: the `reproduce:` command printed after a run contains only options that are meant for users.
 
 mod args;
 pub mod commands;
@@ -74,7 +74,7 @@ pub enum Command {
     Merge(MergeArgs),
     /// Runs the same scenarios against one or more operators, and prints a score card for each.
     Card(ScoreCardArgs),
-    /// Tests an adapter (a file that describes an operator): creates a cluster and shows what the adapter reads.
+    /// Tests an adapter (a file that describes an operator): creates a cluster and prints its observed state.
     Adapter(TestAdapterArgs),
     /// Shrinks a failing scenario to a minimal one that still fails.
     Shrink(ShrinkArgs),

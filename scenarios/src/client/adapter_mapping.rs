@@ -1,4 +1,5 @@
-//! Translates manifests, patches and observations for another project's operator, using that operator's adapter.
+//! Lets scenarios run against a third-party etcd operator, by translating manifests, patches and observations. An
+//! adapter file describes that operator's custom resource.
 //!
 //! Invariant: checks that are specific to this project's operator are not applied to other operators.
 
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{Cluster, ObservationWithEndpoint, User};
 
-/// The JSON pointer into the EtcdCluster spec for each kind of change.
+/// Maps each kind of cluster change to the EtcdCluster spec field that it sets, as a JSON pointer such as `/size`.
 const SPEC_POINTER_BY_CHANGE: [(ClusterChange, &str); 5] = [
     (ClusterChange::Size, "/size"),
     (ClusterChange::Version, "/version"),
@@ -82,9 +83,11 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }
 
-/// Adjusts `observation` for testing another project's operator. Clears `forbidden_acts`. Also clears each pod's memory
-/// limit and volume size if the spec does not set them, so that the checks accept that operator's defaults. If
-/// `endpoint` has no host, uses the address of a ready pod from `addresses`.
+/// Adjusts `observation` so that the checks also work for a third-party operator.
+///
+/// - Drops the violations in `forbidden_acts`, which apply only to this project's operator.
+/// - Ignores pod memory limits and volume sizes that the spec does not set, so that any default is accepted.
+/// - Fills in an empty `endpoint` host with the address of a ready pod.
 pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,

@@ -20,7 +20,8 @@ impl User {
         Ok(())
     }
 
-    /// Returns the next command, recommended by the cluster's status, that the simulated user should run now, if any.
+    /// Returns the command that the simulated user should run now, if any, and records it as run. The commands come
+    /// from recommendations in the EtcdCluster's status.
     pub(crate) fn take_due_advice(&self, resource: &ObservedCluster) -> Option<RecommendedCommand> {
         self.advice.lock().take_due_advice(resource, self.elapsed())
     }

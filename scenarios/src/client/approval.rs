@@ -1,7 +1,7 @@
 //! Sets the annotations with which a user approves or requests an action, such as a quorum recovery.
 //!
 //! The operator asks for approval by putting a `kubectl annotate` command in a status condition. The simulated user
-//! copies the annotation from that command unchanged, even if the request is outdated by then.
+//! sets exactly that annotation, without checking whether the operator still asks for it.
 
 use chaos::{
     inspect::pods,
@@ -29,7 +29,7 @@ impl User {
         Ok(())
     }
 
-    /// Sets the approval annotation that `remember_requested_approval` remembered, even if the approval is outdated by now.
+    /// Sets the approval annotation that `remember_requested_approval` remembered, even if it is outdated by now.
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };

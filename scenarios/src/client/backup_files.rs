@@ -6,7 +6,8 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use serde_json::Value;
 use simulator::etcd::Disk;
 
-/// Returns a violation for each manifest whose snapshot is missing or has the wrong size.
+/// Returns a violation for each backup on `volume` whose snapshot file is missing, or differs in size from what the
+/// backup's JSON manifest records.
 #[must_use]
 pub fn incomplete_backups(volume: &Disk) -> Vec<ForbiddenBehavior> {
     // In-memory file operations complete immediately.

@@ -15,8 +15,8 @@ use super::{
     manual_edits::ETCD_BACKUPS,
 };
 
-/// The annotation on an EtcdBackup that was taken just before an in-place restore. Its value identifies the restore by
-/// two things: the ID of the etcd cluster that is replaced, and the backup that replaces it.
+/// The annotation that marks an EtcdBackup as taken just before an in-place restore. Its value is `CLUSTER_ID/BACKUP`:
+/// the ID of the old etcd cluster, and the backup being restored.
 const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 
 impl User {

@@ -110,14 +110,15 @@ impl User {
         .await
     }
 
-    /// Overwrites `BACKUP_MARKER_KEY`, then requests an in-place restore of the latest backup, which must revert it.
+    /// Requests an in-place restore of the latest backup. First overwrites `BACKUP_MARKER_KEY`, so that a later check
+    /// can tell whether the restore brought back the old value.
     pub(crate) async fn restore_latest_backup(&self, cluster: &Cluster) -> WorldResult {
         let backup = self.last_backup.lock().clone().map(|backup| backup.name);
         self.put_backup_marker("spoilt".to_owned()).await?;
         self.request_restore(&cluster.name, &backup.unwrap_or_default()).await
     }
 
-    /// Sets the `restore` annotation. `target` is a backup name or `@REVISION`.
+    /// Requests an in-place restore by annotating the EtcdCluster. `target` is a backup name or `@REVISION`.
     pub(super) async fn request_restore(&self, name: &str, target: &str) -> WorldResult {
         let id = self.cluster_id(name).await?;
         self.annotate_cluster(name, "etcd.etcd.io/restore", Some(format!("{id}/{target}"))).await?;
@@ -184,8 +185,8 @@ impl User {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
-                "key {BACKUP_MARKER_KEY} holds {found}, but held {expected} when the backup was \
-                 requested"
+                "the data does not match the backup: expected {expected} in key \
+                 {BACKUP_MARKER_KEY} (written just before the backup), but found {found}"
             )
         }))
     }

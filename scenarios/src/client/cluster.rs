@@ -20,8 +20,10 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the spec leaves etcd's backend quota to be derived from the volume size. If false, the spec sets 1 GiB,
-    /// or 2 GiB when the scenario writes more than 512 MiB or joins an external cluster.
+    /// Whether the operator derives etcd's backend quota from the volume size.
+    ///
+    /// If false, the spec sets a quota of 1 GiB. Scenarios that write more than 512 MiB or join an external cluster get
+    /// 2 GiB instead.
     pub quota_follows: bool,
 }
 
@@ -71,7 +73,8 @@ pub(crate) fn second_cluster_name(first_cluster_name: &str) -> String {
     format!("{first_cluster_name}-beside")
 }
 
-/// If `spec` joins an external etcd cluster, raises the spec's backend quota to match that cluster's default 2 GiB.
+/// Raises the backend quota to 2 GiB if `spec` has `bootstrap.join`. This matches the cluster being joined, which uses
+/// etcd's default quota.
 pub(super) fn raise_quota_for_join(spec: &mut Value) {
     if spec.pointer("/bootstrap/join").is_some() {
         raise_backend_quota(spec);

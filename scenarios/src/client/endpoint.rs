@@ -21,18 +21,22 @@ pub(super) struct EtcdEndpointConnector {
     /// Connects to members with an EtcdUser's client certificate, instead of the cluster's own client Secret.
     app_dialer: MemberDialer,
     reported: Mutex<Option<ClientEndpoint>>,
-    /// The endpoint of the external members, which clients use as a fallback.
+    /// The endpoint of the etcd members that the operator does not manage. Clients use it if the EtcdCluster does not
+    /// answer.
     external: Mutex<Option<ClientEndpoint>>,
     external_dialer: MemberDialer,
     /// The user name and password with which clients log in.
     login: Mutex<Option<(String, String)>>,
 }
 
-/// How long the EtcdCluster's endpoint has to answer a test read. After that, clients use the external members.
+/// The timeout of the read that checks whether the EtcdCluster serves requests. If that read fails, the client connects
+/// to the etcd members that the operator does not manage.
 const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The timeout for logging in to etcd. Without quorum a login hangs, but a member status query still works. The login
-/// must therefore time out before the query does, so that the query can still be sent.
+/// The timeout for logging in to etcd on a new connection.
+///
+/// Without quorum, a login hangs. Giving up early leaves the caller time to send a status request, which works without
+/// quorum.
 const LOGIN_TIMEOUT: Duration = Duration::from_millis(700);
 
 type DialFuture = BoxFuture<Result<Client, String>>;
@@ -141,7 +145,7 @@ impl Connector for EtcdEndpointConnector {
     }
 }
 
-/// Returns the client if its endpoint serves a read in time.
+/// Connects to etcd and tries one read. Returns the client if both succeed within `ENDPOINT_PROBE_TIMEOUT`.
 async fn client_if_serving(connection_attempt: BoxFuture<Result<Client, String>>) -> Option<Client> {
     let probe = async {
         let mut client = connection_attempt.await.ok()?;

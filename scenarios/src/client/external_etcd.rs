@@ -55,15 +55,17 @@ impl User {
         self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
     }
 
-    /// Orphans the external members' pods so that they are not recreated, then approves their removal.
+    /// Sets the annotation that lets the operator remove the etcd members that it does not manage. First orphans their
+    /// pods, so that their StatefulSet cannot recreate them.
     pub(crate) async fn remove_external_members(&self, cluster: &str) -> WorldResult {
         self.orphan_external_members().await?;
         self.set_requested_approval(cluster).await
     }
 
-    /// Does what a user must do to external members (those that the operator does not run) before setting the approval
-    /// `annotation`. Before approving their removal, orphans their pods, so that nothing recreates the pods. Before
-    /// approving a quorum recovery or a restore, deletes their pods.
+    /// Prepares the etcd members that the operator does not manage for the action that `annotation` approves.
+    ///
+    /// - Removal of these members: orphans their pods, so that nothing recreates the pods.
+    /// - Quorum recovery or restore: deletes their pods.
     pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
@@ -101,8 +103,10 @@ impl User {
         self.await_external_voters(&cluster.name, size).await
     }
 
-    /// Waits until `status.members` lists `count` external members as voters, as the docs tell users to do. Until then,
-    /// the operator may not know about these voters. It might stop its own members, and leave the rest without quorum.
+    /// Waits until `status.members` lists `count` manually added members as voters.
+    ///
+    /// The docs tell users to wait for this too. An operator that has not yet seen the new voters might stop its own
+    /// members, which could leave the new voters without quorum.
     async fn await_external_voters(&self, cluster: &str, count: u32) -> WorldResult {
         let started = Instant::now();
         while started.elapsed() < EXTERNAL_VOTERS_LISTED_TIMEOUT {

@@ -1,7 +1,8 @@
-//! Gives the external etcd cluster TLS or a password, and creates the Secret with which an EtcdCluster joins it.
+//! Sets up TLS or password authentication for an external etcd cluster (one that the operator does not manage). Also
+//! creates the Secret with the credentials that an EtcdCluster needs to join that cluster.
 //!
-//! As with kubeadm, one CA signs the external cluster's server, peer and client certificates. Test clients keep their
-//! certificate or password when they move to the EtcdCluster, as an application does.
+//! As with kubeadm, one CA signs the external cluster's server, peer and client certificates. Like real applications,
+//! the test clients keep their credentials after the migration to the EtcdCluster.
 
 use std::time::Duration;
 
@@ -175,7 +176,7 @@ impl User {
         let secrets = self.namespaced_dynamic_api(SECRETS);
         let deleted = secrets.delete(JOIN_SECRET_NAME, &DeleteParams::default()).await;
         chaos::inspect::ignore_not_found_or_conflict(deleted.map(drop))
-            .context("delete the join Secret")
+            .context("delete the Secret with the credentials for joining the external cluster")
     }
 
     /// Switches test clients to the EtcdCluster's client certificate, then stops trusting the external cluster's CA.

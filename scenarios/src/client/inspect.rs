@@ -15,7 +15,8 @@ const NETWORK_POLICIES: GroupVersionKindPlural =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
-    /// Returns the settings of the objects that an EtcdCluster owns, and of its members' pods.
+    /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
+    /// keyed by object and JSON path.
     pub(crate) async fn read_object_settings(
         &self,
         cluster: &Value,
@@ -49,7 +50,8 @@ impl User {
         !self.members_with_data(pod).is_empty()
     }
 
-    /// Returns the IDs of the etcd members with data in `pod`: they respond, or have committed entries on its volumes.
+    /// Returns the IDs of the etcd members that have data in `pod`. A member counts if it answers requests, or if the
+    /// pod's simulated volumes hold committed Raft entries of that member.
     pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());

@@ -67,7 +67,7 @@ impl User {
 
     /// Triggers renewal like `cmctl renew --all`. cert-manager does not reissue on its own when the CA changes.
     async fn renew_certificates(&self) -> WorldResult {
-        let doing = "trigger certificate renewal";
+        let doing = "ask cert-manager to renew the certificates";
         let certificates = self.namespaced_dynamic_api(CERTIFICATES);
         for certificate in certificates.list(&ListParams::default()).await.context(doing)? {
             let name = certificate.metadata.name.clone().unwrap_or_default();

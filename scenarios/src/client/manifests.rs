@@ -20,7 +20,8 @@ use super::{
 };
 use crate::inputs::{YamlFlowMapping, placeholder::PlaceholderValues};
 
-/// The cluster's last seen UIDs and revision, so that manifest placeholders can be filled in after it is deleted.
+/// The EtcdCluster's current and previous UID, and the last observed etcd revision. They are saved because a scenario's
+/// `${...}` placeholders may refer to a cluster that has been deleted.
 #[derive(Debug, Default)]
 pub(super) struct LastPlaceholderValues {
     uid: Option<String>,
@@ -44,7 +45,7 @@ impl LastPlaceholderValues {
 }
 
 impl User {
-    /// Creates `cluster`, the cluster that the scenario declares, with `patch` merged into its spec.
+    /// Creates the scenario's EtcdCluster, with `patch` merged into its spec.
     pub(crate) async fn create_patched_cluster(
         &self,
         cluster: &Cluster,
@@ -156,7 +157,7 @@ impl User {
         if !text.contains("${") {
             return Ok(text.to_owned());
         }
-        self.placeholder_values(cluster).await?.expand(text).context("fill in a placeholder")
+        self.placeholder_values(cluster).await?.expand(text).context("fill in a `${...}` placeholder in the scenario")
     }
 
     async fn expand_yaml(

@@ -1,7 +1,7 @@
-//! Manual edits, as with kubectl, of the objects that the operator manages.
+//! Simulates a user who edits or deletes the operator's objects with kubectl.
 //!
-//! Invariants: objects are selected by owner reference, not by the operator's names or labels; finding none is an
-//! error.
+//! Owned objects are found by owner reference, so their names and labels do not matter. An edit fails if it finds no
+//! object.
 
 use chaos::{
     adapter::cluster_kind,

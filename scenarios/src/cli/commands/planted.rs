@@ -29,7 +29,8 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 40;
 
-/// Shrinking starts no new attempt after this long. One attempt can take a minute if members fail TLS handshakes.
+/// The wall-clock limit for minimizing a failing scenario, checked before each attempt. Limiting the number of attempts
+/// is not enough: one run with failing TLS handshakes can take a minute.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
@@ -112,11 +113,11 @@ struct BugSearch {
     walk: Scenario,
     files: Vec<NamedScenario>,
     kinds: Vec<Fault>,
-    /// For each scenario tried so far (by run number), whether the operator passes it without a planted bug.
+    /// Caches whether the unmodified operator passes a scenario, keyed by scenario ID.
     passes: BTreeMap<u64, bool>,
 }
 
-/// Run numbers from this value on select a built-in scenario. Lower run numbers are the seeds of generated scenarios.
+/// The ID of the first built-in scenario. It is large because generated scenarios use their seeds as IDs.
 const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
 
 struct BugDetection {
@@ -126,8 +127,11 @@ struct BugDetection {
 }
 
 impl BugSearch {
-    /// Returns the scenario with the number `scenario_id`. Number 0 is a scaling scenario without faults. Numbers from
-    /// [`BUILT_IN_RUN_OFFSET`] on select a built-in scenario. Any other number is the seed of a generated scenario.
+    /// Returns the scenario that `scenario_id` identifies.
+    ///
+    /// - 0: a scaling scenario without faults.
+    /// - [`BUILT_IN_RUN_OFFSET`] + n: the built-in scenario at index n.
+    /// - Any ID in between: the random scenario generated with that ID as its seed.
     fn scenario_for_run(&self, scenario_id: u64) -> Scenario {
         if let Some(file) = scenario_id.checked_sub(BUILT_IN_RUN_OFFSET) {
             return self.files[file as usize].scenario.clone();

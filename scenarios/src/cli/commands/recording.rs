@@ -23,8 +23,7 @@ pub(super) struct RunRecording {
 }
 
 impl RunRecording {
-    /// Records `event` and returns it. If the event ends a scenario step, first adds the step's wall-clock duration.
-    /// The event's other times may be simulated.
+    /// Records `event` and returns it. For an event that ends a step, also fills in the step's wall-clock duration.
     pub(super) fn record_event(&mut self, mut event: RunEvent) -> RunEvent {
         self.log.record_event(&event);
         match &mut event {
@@ -38,7 +37,8 @@ impl RunRecording {
         event
     }
 
-    /// Returns when the last completed step ended, since the run began: simulated time, or real time on a real cluster.
+    /// Returns the time from the start of the run to the end of the last completed step. In a simulation, this is
+    /// simulated time.
     pub(super) fn last_step_end(&self) -> Duration {
         self.steps.last().map_or(Duration::ZERO, |step| step.began + step.took)
     }

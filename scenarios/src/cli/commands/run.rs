@@ -119,8 +119,8 @@ fn plan_runs<'a>(
         let first = resolve_seed(options.seed, entry);
         let planted = resolve_planted_bug(options.planted, entry)?;
         if planted.is_some() && options.world != WorldKind::Sim {
-            let text = "error: planted bugs require `--world sim`, because only the simulator can \
-                 inject a bug by altering the operator's calls";
+            let text = "error: planted bugs require `--world sim`. Only the simulator can \
+                inject these deliberate bugs into the operator";
             return Err(CommandError::BadInput(text.to_owned()));
         }
         let seeds = first..=first.saturating_add(options.seeds - 1);
@@ -154,10 +154,10 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
         "--jobs and --timeout require `--world sim`. With any other --world, runs execute one at \
          a time, and only the scenario's own timeouts apply. Remove these options"
     } else if options.page.is_some() && options.seeds > 1 {
-        "--page requires a single seed"
+        "--page writes one result per scenario, so it requires a single seed. Remove --seeds"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
-        "`--world process` accepts only one scenario and one seed, because it runs in real time, \
-         where a seed cannot make a run repeatable. Run the command once for each scenario, or \
+        "`--world process` accepts only one scenario and one seed, because its runs take real \
+         time and are not deterministic. Run the command once for each scenario, or \
          use `--world sim`"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
@@ -174,7 +174,8 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
 
 struct FinishedRun {
     report: Report,
-    /// The scenario that actually ran, after adapter and version overrides.
+    /// The scenario as it ran. It can differ from the file: the etcd version may be overridden, and the steps may be
+    /// adapted to a third-party operator.
     scenario: Scenario,
     recording: RunRecording,
     trace: Vec<String>,

@@ -1,8 +1,10 @@
 //! `scenarios sweep`: reruns a scenario many times, injecting one fault at a different point each time. The points are
 //! just before and after each operator write, or at fixed intervals.
 //!
-//! Each failure is saved as a scenario file that reproduces it, with one exception. A run also fails if it creates or
-//! deletes more objects than a run without the fault. Only the sweep checks this, so that file passes when run alone.
+//! Each failed run is saved as a scenario file, for `scenarios run` to reproduce.
+//!
+//! The sweep also checks that operator and API server faults cause no extra object creations or deletions. `scenarios
+//! run` lacks this check, so it cannot reproduce those failures.
 
 use std::time::Duration;
 
@@ -50,7 +52,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
         )));
     }
     let share = options.shard.select_shard_items(scheduled_faults);
-    println!("{} runs of {}, seed {}", share.len(), entry.name, options.seed);
+    println!("testing {} fault timings in {}, seed {}", share.len(), entry.name, options.seed);
     let mut worst = Verdict::Pass;
     let mut failed = 0;
     let (began, mut last_logged) = (real_monotonic_time(), real_monotonic_time());
@@ -68,7 +70,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  the fault caused extra creations or deletions: {what}");
+                println!("  more creations or deletions than in the run without the fault: {what}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");
@@ -86,12 +88,14 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     Ok(worst)
 }
 
-/// Whether the fault hits only the operator or the API server. Such a fault must cause no extra creates or deletes.
+/// Whether the fault affects only the operator or the API server. A run with such a fault must not create or delete
+/// more objects than a run without it.
 fn is_operator_or_api_fault(fault: &Fault) -> bool {
     matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }
 
-/// Returns faults that kill the operator before and after each of its first `write_count` writes.
+/// Returns two faults for each of the operator's first `write_count` write requests. One kills the operator just before
+/// the request, the other just after.
 fn operator_kills_at_writes(write_count: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(write_count).unwrap_or(u32::MAX);
     let kills: Vec<Fault> =
@@ -103,8 +107,7 @@ fn operator_kills_at_writes(write_count: u64) -> Vec<ScheduledFault> {
     scheduled_faults.collect()
 }
 
-/// Returns copies of the fault written in `fault_text`, one at each multiple of `every` within a run that lasts
-/// `run_duration`.
+/// Parses a fault such as `kill the leader`, and schedules it at each multiple of `every`, up to `run_duration`.
 fn faults_at_intervals(
     fault_text: &str,
     every: Span,
@@ -114,7 +117,8 @@ fn faults_at_intervals(
     let read = matching::parse_statement(&line, sentence::FileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        return Err(bad_input(format!("`{fault_text}` is not a fault; see `scenarios language`")));
+        return Err(bad_input(format!("`{fault_text}` is not a fault. To list the valid faults, \
+            run `scenarios language`")));
     };
     if trigger != FaultTrigger::Now {
         return Err(bad_input(format!(

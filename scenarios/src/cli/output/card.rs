@@ -10,10 +10,11 @@ use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
 pub fn summarize_run(run: &ScoredRun) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
         (Some(_), _) => "inconclusive".to_owned(),
-        (None, true) => "does not converge".to_owned(),
+        (None, true) => "does not reach the desired state".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
-            format!("converges in {} s, but one of the scenario's faults was never injected", run.took_ms / 1000)
+            format!("reaches the desired state in {} s, \
+                but one of the scenario's faults was never injected", run.took_ms / 1000)
         }
     };
     let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
@@ -26,7 +27,8 @@ fn problems_by_category(run: &ScoredRun) -> Vec<(&str, &String)> {
     wrong.chain(run.not_judged.iter().map(|why| ("inconclusive", why))).chain(never_came).collect()
 }
 
-/// Renders the score cards as text. Failures come first, so that they do not scroll the summaries off the screen.
+/// Renders each operator's test results as text. The summaries come last, so that they stay on screen after a long list
+/// of failures.
 #[must_use]
 pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
     let line = |heading: &str, text: &str| format!("  {heading:<12} {text}\n");
@@ -39,8 +41,8 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
-            text += &format!("{}, {scenario}: not offered: {sentence}. This operator lacks that \
-                feature, so the scenario was skipped\n", card.operator);
+            text += &format!("{}: skipped scenario {scenario}, because it needs a feature that is \
+                not offered: {sentence}\n", card.operator);
         }
     }
     for card in cards {

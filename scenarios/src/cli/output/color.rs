@@ -18,8 +18,12 @@ impl Colorizer {
         COLOR_CHOICE.get_or_init(|| choice);
     }
 
-    /// Enables colours if stdout is a capable terminal, or `FORCE_COLOR` or `CLICOLOR_FORCE` is set, unless `NO_COLOR`
-    /// is set. The command line overrides all of these.
+    /// Creates a colorizer for stdout. The first rule that applies decides whether colours are on:
+    ///
+    /// 1. `--color always` or `--color never`: as requested.
+    /// 2. `NO_COLOR` is set: off.
+    /// 3. `FORCE_COLOR` or `CLICOLOR_FORCE` is set: on.
+    /// 4. Otherwise: on if stdout is a terminal and `TERM` is not `dumb`.
     #[must_use]
     pub fn for_stdout() -> Self {
         let variable = |name| std::env::var(name).unwrap_or_default();

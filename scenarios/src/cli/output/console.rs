@@ -15,7 +15,7 @@ pub struct ConsoleReporter {
     progress: ProgressSpinner,
     /// Print one line per passing run, for use with many seeds.
     brief: bool,
-    /// Print only failures, passing runs with untested faults, and the final verdict.
+    /// Whether to print only failures, the final verdict, and warnings (such as a fault that was never injected).
     quiet: bool,
 }
 
@@ -27,7 +27,8 @@ impl ConsoleReporter {
         Self { paint, progress, brief, quiet: false }
     }
 
-    /// Creates a reporter that prints only failures, passing runs with untested faults, and the final verdict.
+    /// Creates a reporter that prints only failures, the final verdict, and warnings (such as a fault that was never
+    /// injected).
     #[must_use]
     pub fn quiet() -> Self {
         Self { quiet: true, ..Self::new(true) }
@@ -134,7 +135,7 @@ impl RunReporter for ConsoleReporter {
         let verdict = if count == 0 { self.paint.green("PASS") } else { self.paint.red("FAILED") };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),
-            known => format!(", {known} known to fail"),
+            known => format!(", not counting {known} known to fail"),
         };
         self.print_line(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
     }

@@ -1,5 +1,5 @@
-//! Renders a Markdown table of all scenarios and their latest results. If a scenario passed, its "last reproduced"
-//! column shows the version of the code that was tested. Otherwise that column shows how the run ended.
+//! Renders a Markdown table of all scenarios and their latest results. A scenario that passed is listed with the code
+//! version that was tested. Any other scenario is listed with its verdict.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use crate::{
     scenario::{Scenario, library::built_in_source},
 };
 
-/// Renders the page for these runs. `code_version` identifies the code version, such as a commit and a date.
+/// Renders a Markdown page with one table row per run. `code_version` names the tested code, such as a commit and date.
 #[must_use]
 pub fn render_markdown(runs: &[(&Report, &Scenario)], code_version: &str) -> String {
     let passed = runs.iter().filter(|(run, _)| run.verdict == Verdict::Pass);
     let world: Duration = runs.iter().map(|(run, _)| run.took).sum();
     let wall: Duration = runs.iter().map(|(run, _)| run.wall).sum();
     let mut page = format!(
-        "# Corpus\n\nEvery scenario, what it tests, and when it was last reproduced. Written by \
+        "# Corpus\n\nEvery scenario, what it tests, and its latest result. Written by \
          `scenarios run --all --page FILE --as-of TEXT`, as of {code_version}: {} of {} passed, {} \
          scenario time, {} wall time.\n\n| scenario | description | world | etcd | scenario time \
          | wall time | last reproduced | command |\n|---|---|---|---|---|---|---|---|\n",

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::report::{Report, Verdict};
 
-/// Renders the index. Each run comes with the URL of its own page, if it has one.
+/// Renders an HTML page that lists `runs`, failures first. Each run is paired with the URL of its HTML report, if any.
 #[must_use]
 pub fn render_html(runs: &[(&Report, Option<&str>)]) -> String {
     let has_failed = |(report, _): &&(&Report, Option<&str>)| report.verdict != Verdict::Pass;

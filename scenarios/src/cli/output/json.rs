@@ -8,7 +8,7 @@ use crate::{
     scenario::Scenario,
 };
 
-/// Shows only progress, on stderr. The caller prints [`render_json`] at the end.
+/// The reporter for `--json`. It shows only a spinner on stderr, which keeps stdout free for the JSON report.
 pub struct ProgressReporter {
     progress: ProgressSpinner,
 }

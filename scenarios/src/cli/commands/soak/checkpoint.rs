@@ -1,6 +1,6 @@
 //! The state that `scenarios soak --resume` continues from: the totals so far, and the worst failure.
 //!
-//! Invariant: the saved run time includes only periods whose client operations have already been checked for errors.
+//! Invariant: the saved elapsed time advances only after the client requests up to that time have been checked.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) struct SoakCheckpoint {
 }
 
 impl SoakCheckpoint {
-    /// Returns a copy with this process's counts (`progress`) and wall-clock time (`wall_time`) added to the totals.
+    /// Returns this checkpoint's totals plus the counts and wall-clock time since the soak run started or resumed.
     pub(super) fn with_progress(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
         Self {
             world: self.world + progress.at,

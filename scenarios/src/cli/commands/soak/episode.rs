@@ -29,7 +29,8 @@ impl CurrentEpisode {
         self.recording.record_event(event.clone());
     }
 
-    /// Describes the current episode as scenario sentences. Empty before the first episode.
+    /// Returns a heading and the current episode's instructions, in scenario file syntax. Empty before the first
+    /// episode starts.
     pub(super) fn episode_summary_lines(&self) -> Vec<String> {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
@@ -41,8 +42,10 @@ impl CurrentEpisode {
         lines
     }
 
-    /// Returns a scenario that replays this round of the soak run on a new cluster, and the round's HTML report. If the
-    /// failure depends on earlier rounds, the scenario will not reproduce it; rerun the whole soak instead.
+    /// Converts this episode (one round of a soak run) into a standalone scenario and an HTML report.
+    ///
+    /// The scenario starts from a new cluster, so it cannot reproduce a failure that depends on earlier episodes. For
+    /// such a failure, repeat the whole soak run.
     pub(super) fn into_scenario_and_page(
         mut self,
         initial_scenario: &Scenario,

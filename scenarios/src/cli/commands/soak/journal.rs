@@ -1,8 +1,8 @@
 //! The output directory of a soak run. It holds a JSON-lines log, the checkpoint for `--resume`, and, after a failure,
 //! a scenario file and an HTML report of the round that failed.
 //!
-//! Invariants: log lines are written immediately. If the directory holds an earlier soak run, the default seed is that
-//! run's seed plus one, so that a restarted run does not repeat the same faults.
+//! Log lines are written immediately. The log also records the seed. By default, the next soak run in this directory
+//! uses that seed plus one, so that it injects different faults.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -39,7 +39,7 @@ impl SoakJournal {
             Ok(lines)
         };
         let lines = opened().map_err(|why| {
-            bad_input(format!("failed to write into --out {}: {why}", folder.display()))
+            bad_input(format!("failed to write into the --out directory {}: {why}", folder.display()))
         })?;
         Ok(Self { folder: folder.to_owned(), lines })
     }

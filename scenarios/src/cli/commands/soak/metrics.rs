@@ -93,7 +93,7 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Seconds of the soak run for which the client requests have been checked \
+                "Elapsed seconds of the soak run, as of the latest check of client requests \
                  (simulated time with --world sim)",
                 seconds,
             ),

@@ -104,7 +104,8 @@ fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandE
     Ok(metrics)
 }
 
-/// Returns the arguments without `--resume`, `--seed`, `--days`, `--hours`, `--out`, `--metrics` and their values.
+/// Removes the options that must not be copied into the command that reproduces a resumed soak run: `--resume`,
+/// `--seed`, `--days`, `--hours`, `--out` and `--metrics`.
 fn strip_resume_args(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
     let mut args = Vec::new();
     while let Some(arg) = command_line.next() {

@@ -1,7 +1,10 @@
-//! Writes the periodic reports of a soak run. Ends the run if memory use is too high or etcd writes stall for too long.
+//! Writes the periodic reports of a soak run. Marks the run as failed if it uses too much memory, or if etcd writes
+//! stall for too long.
 //!
-//! Invariants: every report includes this process's memory use, so that leaks are visible. Failures are saved at once.
-//! If a run ends early, the report says why, during which round of faults, and how to reproduce the run.
+//! Invariants:
+//! - Every report includes this process's memory use, so that leaks are visible.
+//! - Failures are saved immediately.
+//! - If a run ends early, the report gives the reason, the current round of faults and a command to reproduce the run.
 
 use std::time::Duration;
 
@@ -161,7 +164,8 @@ impl<'a> SoakReporter<'a> {
         self.log_and_print_record(&line, &format!("VIOLATION  {why}"));
     }
 
-    /// Appends `record` to the soak log, and prints either `record` (with `--json`) or `text`.
+    /// Appends `record` to the soak log, and prints its human-readable form, `text`. With `--json`, prints `record`
+    /// instead.
     fn log_and_print_record(&mut self, record: &Value, text: &str) {
         self.progress.clear();
         if let Some(journal) = &mut self.journal {

@@ -1,4 +1,4 @@
-//! Failures, coverage and problems of a campaign, shared by all report formats.
+//! Describes a fuzzing campaign's failed runs, coverage and overall errors, in text that all report formats share.
 
 use super::{CampaignResult, NOTHING_TESTED_MESSAGE};
 use crate::fuzz::{
@@ -11,9 +11,9 @@ use crate::fuzz::{
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_LISTED_SEEDS: usize = 50;
 
-const COVERAGE_INTRODUCTION: &str = "coverage of the operator's decision logic is listed below. \
-    Gaps are normal after a short fuzzing run, and count as a failure only with \
-    --require-coverage.";
+const COVERAGE_INTRODUCTION: &str = "the next lines show how much of the operator's \
+    decision logic was tested. A short fuzzing run normally leaves some of it untested. \
+    That is a failure only with --require-coverage.";
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -22,7 +22,7 @@ pub(in crate::cli::output) struct FailureEntry {
     pub reason: String,
     pub details: Vec<String>,
     pub reproduce: String,
-    /// The seed of the example run, if the scenario was generated.
+    /// The seed of one fuzz run that failed in this way. `None` if the entry is for a scenario file.
     pub seed: Option<u64>,
 }
 
@@ -35,8 +35,8 @@ impl FailureEntry {
             details.push(format!("scenario shrunk to {faults} faults in {tried} attempts"));
         }
         if found.shrink_skipped {
-            let note = "not shrunk: --shrink-total was used up. To minimize the saved scenario, \
-                pass its file to `scenarios shrink`";
+            let note = "not shrunk: --shrink-total was used up, so no time was left to minimize \
+                this scenario. To minimize it now, pass the saved file to `scenarios shrink`";
             details.push(note.to_owned());
         }
         Self {
@@ -112,7 +112,8 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     )
 }
 
-/// Returns an introduction, then one coverage line each for planner rules, actions, waiting reasons and faults.
+/// Returns the coverage section of a fuzz report: how much of the operator's planner was exercised, and how many of the
+/// scheduled faults were injected.
 pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<String> {
     let sections = tally.coverage.coverage_by_category().map(|section| {
         let (reached, total) = (section.reached.len(), section.total);
@@ -133,7 +134,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
         line.push_str(&format!(
-            ". This excludes {} faults that were not yet due when their run failed",
+            ". Another {} are not counted, because their run failed before they were due",
             faults.not_due
         ));
     }
@@ -145,9 +146,13 @@ impl CampaignResult<'_> {
         failure_entries(self.merged.map_or(&[], |merged| &merged.suite.failed), self.found)
     }
 
-    /// Returns the errors that concern the whole fuzzing campaign: a shard's results are missing, no run finished, or
-    /// `--require-coverage` is set and parts of the operator's planner never ran. Does not report individual failed
-    /// runs, or cluster states in which no fault was injected.
+    /// Returns the errors of the fuzzing campaign as a whole. There are three kinds:
+    ///
+    /// - A shard's results are missing.
+    /// - No run finished in the given time.
+    /// - `--require-coverage` is set, and parts of the operator's planner never ran.
+    ///
+    /// Failed runs and untested pairs of fault and cluster state are reported separately.
     pub(in crate::cli::output) fn campaign_level_errors(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
         let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
@@ -158,8 +163,9 @@ impl CampaignResult<'_> {
         let missing: usize = sections.iter().map(|section| section.never_reached.len()).sum();
         if self.options.require_coverage && missing > 0 {
             problems.push(format!(
-                "--require-coverage: {missing} of the planner's rules, actions and waiting \
-                 reasons were never reached. Run more seeds, or extend the scenario generator"
+                "--require-coverage: {missing} parts of the operator's decision logic (rules, \
+                 actions or reasons to wait) were never reached. \
+                 Run more seeds, or extend the scenario generator"
             ));
         }
         problems
@@ -170,11 +176,11 @@ impl CampaignResult<'_> {
         let mut parts = vec![format_run_counts(tally.unexpected_failure_count(), tally.runs)];
         match group_by_cause(self.found).len() {
             0 => {}
-            1 => parts.push("1 cause".to_owned()),
-            causes => parts.push(format!("{causes} causes")),
+            1 => parts.push("1 distinct cause".to_owned()),
+            causes => parts.push(format!("{causes} distinct causes")),
         }
         if tally.known > 0 {
-            parts.push(format!("{} with a known cause", tally.known));
+            parts.push(format!("not counting {} that failed with a known cause", tally.known));
         }
         if let Some(merged) = self.merged {
             let (failed, runs) = (merged.suite.failed.len(), merged.suite.runs);

@@ -1,7 +1,7 @@
 //! Text, JSON and JUnit reports for `scenarios fuzz`.
 //!
-//! Invariants: every failure comes with a command that reproduces it. The report lists the cases that fuzzing had to
-//! cover but that no run reached. The last line says whether the fuzzing campaign passed.
+//! Every failure comes with a command that reproduces it. The report also lists gaps in coverage. The last line of the
+//! text report says whether the fuzzing campaign passed.
 
 pub(super) mod findings;
 
@@ -50,7 +50,7 @@ impl CampaignResult<'_> {
     }
 }
 
-/// Returns the campaign's name, made of its seed range and shard.
+/// Returns the title of a fuzzing campaign, such as `fuzz seeds 7 to 106, shard 1/8`.
 #[must_use]
 pub fn campaign_name(options: &FuzzArgs) -> String {
     let last = options.seed_count().map(|count| options.seed.saturating_add(count - 1));

@@ -17,7 +17,8 @@ type Point = (f64, f64);
 /// An SVG drawing with a horizontal time axis. Lanes are added from top to bottom.
 pub(super) struct Canvas {
     shapes: String,
-    /// Row labels and their positions, repeated at the right edge because a narrow window hides the left edge.
+    /// Copies of the row labels for the right edge, with their positions. In a narrow window the chart opens scrolled
+    /// to the right, which hides the labels on the left.
     names: Vec<(Point, String)>,
     /// The time at the left edge.
     from: Duration,
@@ -88,7 +89,7 @@ impl Canvas {
         self.shapes += &format!("<text x=\"{x:.1}\" y=\"{y:.1}\" {style}>{text}</text>\n");
     }
 
-    /// Draws a lane's name on the left, and also on the right for narrow windows.
+    /// Draws the label of a chart row at the left edge. Narrow windows also show a copy at the right edge.
     pub(super) fn draw_lane_name(&mut self, y: f64, text: &str) {
         self.draw_text((LEFT_MARGIN - 8.0, y), text, "text-anchor=\"end\" fill=\"#445\"");
         self.names.push(((self.right_edge() + 8.0, y), text.to_owned()));

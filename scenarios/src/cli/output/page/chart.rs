@@ -55,8 +55,7 @@ fn render_legend() -> String {
     let entry =
         |sign, (fill, label)| format!("<span><b style=\"color: {fill}\">{sign}</b> {label}</span>");
     let roles = roles.map(|role| entry('■', role_style(role))).concat();
-    let writes = entry('●', ("#6d28d9", "writes that the operator made since the previous \
-        observation"));
+    let writes = entry('●', ("#6d28d9", "write requests by the operator (a larger dot means more)"));
     format!("<p class=\"legend\">{roles}{writes}</p>\n")
 }
 

@@ -1,5 +1,5 @@
-//! Renders a run's events as HTML, grouped by step. Every event is included, but long lists start collapsed, except for
-//! the last events of the run.
+//! Renders all events of a run as HTML, grouped by step. Steps with many events start collapsed. The run's last events
+//! are always visible.
 
 use std::collections::BTreeMap;
 

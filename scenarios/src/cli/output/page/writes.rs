@@ -5,7 +5,8 @@ use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
 
 const MAX_EXPANDED_WRITES: usize = 15;
 
-/// Returns a snapshot's write calls with their counts. Skips Leases and Events, which do not change the cluster.
+/// Returns how often the operator made each kind of write request, as recorded in `snapshot`. Skips writes to Leases
+/// and Events, which do not change the etcd cluster.
 pub(super) fn cluster_changing_write_counts(
     snapshot: &ClusterSnapshot,
 ) -> impl Iterator<Item = (&str, u64)> {
@@ -13,10 +14,10 @@ pub(super) fn cluster_changing_write_counts(
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Returns the name of the operator's planner rule that caused the write `call`, or `None` if no plan was logged.
+/// Returns a label that says which planner rule made the operator send the write request `call`. Returns `None` if the
+/// operator logged no plan.
 ///
-/// Some writes, such as status updates, are not caused by any one rule. For those, returns the names of all rules whose
-/// plans the operator has followed since the test last observed the cluster.
+/// Some writes, such as status updates, belong to no rule. Their label lists the rules that were active at the time.
 pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
@@ -38,7 +39,8 @@ fn join_deduplicated_names(names: impl Iterator<Item = String>) -> Option<String
     (!names.is_empty()).then(|| names.join("; "))
 }
 
-/// Renders the table of writes. It is empty if no plans were logged, as when the operator is a separate process.
+/// Renders an HTML table of the operator's write requests and the planner rules that caused them. Returns an empty
+/// string if the planner's decisions were not recorded, as when the operator runs in a separate process.
 pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
