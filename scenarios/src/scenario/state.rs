@@ -8,8 +8,8 @@ use super::{Action, Cluster, EtcdVersion, Expectation, Instruction, UserObject, 
 const NO_ETCD_USER_ERROR: &str =
     "there is no EtcdUser at this point: add `create an EtcdUser` first";
 
-pub(super) fn require_or_error(condition: bool, why: &str) -> Result<(), String> {
-    if condition { Ok(()) } else { Err(why.to_owned()) }
+pub(super) fn require_or_error(condition: bool, message: &str) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(message.to_owned()) }
 }
 
 /// How far a scenario has got in preparing a point-in-time restore. The variants are in the order of those steps.

@@ -32,8 +32,8 @@ const KEYWORD_SYNONYMS: &[(&str, &[&str])] = &[
 pub(super) fn syntax_diagnostic(
     words: &[Word],
     mismatch: &SentenceMismatch,
-    (number, text): (usize, &str),
-    place: FileSection,
+    (line_number, text): (usize, &str),
+    section: FileSection,
 ) -> Diagnostic {
     let expected = join_alternatives(&mismatch.expected);
     let found = words.get(mismatch.at);
@@ -46,17 +46,17 @@ pub(super) fn syntax_diagnostic(
         (Some(word), None) => format!("expected {expected}, found `{}`", word.text),
         (None, _) => format!("expected {expected}, found the end of the line"),
     };
-    let near = found.and_then(|word| closest_match(&word.text, &mismatch.literals));
-    let mut diagnostic = Diagnostic::new(number, column, length, text, message);
+    let closest_keyword = found.and_then(|word| closest_match(&word.text, &mismatch.literals));
+    let mut diagnostic = Diagnostic::new(line_number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
         0..=3 => format!("expected {expected}"),
         _ => "unexpected text starts here".to_owned(),
     };
-    diagnostic.help = near.map(|literal| format!("did you mean `{literal}`?"));
-    diagnostic.allowed = patterns_matching_until_error(words, mismatch, place);
+    diagnostic.help = closest_keyword.map(|literal| format!("did you mean `{literal}`?"));
+    diagnostic.allowed = patterns_matching_until_error(words, mismatch, section);
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
     if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
-        explain_unknown_keyword(&mut diagnostic, &word.text, near, place);
+        explain_unknown_keyword(&mut diagnostic, &word.text, closest_keyword, section);
     }
     diagnostic
 }
@@ -65,20 +65,20 @@ pub(super) fn syntax_diagnostic(
 fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
     word: &str,
-    near: Option<&str>,
-    place: FileSection,
+    closest_keyword: Option<&str>,
+    section: FileSection,
 ) {
     let typed = word.to_ascii_lowercase();
     let is_mark = !typed.contains(char::is_alphabetic);
     let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
-    let meant = meant.map(|(begin, _)| *begin).or(near).filter(|_| !is_mark);
+    let meant = meant.map(|(begin, _)| *begin).or(closest_keyword).filter(|_| !is_mark);
     diagnostic.message = format!("a line cannot start with `{word}` here");
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
         None => "`scenarios language` lists every sentence that a scenario may contain".to_owned(),
     });
-    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&place));
+    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&section));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
     diagnostic.allowed =
         here.map(|it| format_pattern(&it.form)).filter(is_meant).take(MAX_SUGGESTIONS).collect();
@@ -96,9 +96,9 @@ fn join_alternatives(expected: &[String]) -> String {
 fn patterns_matching_until_error(
     words: &[Word],
     mismatch: &SentenceMismatch,
-    place: FileSection,
+    section: FileSection,
 ) -> Vec<String> {
-    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&place));
+    let here = canonical_sentences().filter(|sentence| sentence.places.contains(&section));
     let matching = here.filter(|sentence| matching_prefix_len(words, sentence) >= mismatch.at);
     matching.map(|sentence| format_pattern(&sentence.form)).collect()
 }

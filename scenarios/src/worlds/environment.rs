@@ -39,7 +39,7 @@ pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
 /// Fails if `environment` has a setting that cannot be applied when running in real time, such as network latency.
 #[cfg(target_os = "linux")]
 pub(super) fn check_real_time_support(
-    world: &str,
+    world_name: &str,
     environment: &Environment,
     runs_our_operator: bool,
 ) -> Result<(), WorldSetupError> {
@@ -49,7 +49,7 @@ pub(super) fn check_real_time_support(
         _ => false,
     };
     let Some(setting) = environment.settings().find(is_unsupported) else { return Ok(()) };
-    let why = format!("--world {world} does not support the scenario line `{setting}`");
+    let why = format!("--world {world_name} does not support the scenario line `{setting}`");
     Err(WorldSetupError(why))
 }
 

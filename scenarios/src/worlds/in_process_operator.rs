@@ -50,16 +50,16 @@ pub(super) fn start(
     Ok(Arc::new(InProcessOperator { operator, world: world.clone(), held_down, _tasks: tasks }))
 }
 
-async fn restart_after_each_kill(operator: Operator, held_down: Arc<AtomicBool>) {
+async fn restart_after_each_kill(operator: Operator, keep_stopped: Arc<AtomicBool>) {
     loop {
         operator.wait_until_killed().await;
         sleep(OPERATOR_RESTART_DELAY).await;
-        restart_if_killed(&operator, &held_down);
+        restart_if_killed(&operator, &keep_stopped);
     }
 }
 
-fn restart_if_killed(operator: &Operator, held_down: &AtomicBool) {
-    if operator.exit_status() == Some(OperatorExit::Killed) && !held_down.load(Ordering::Relaxed) {
+fn restart_if_killed(operator: &Operator, keep_stopped: &AtomicBool) {
+    if operator.exit_status() == Some(OperatorExit::Killed) && !keep_stopped.load(Ordering::Relaxed) {
         operator.restart(operator_options());
     }
 }

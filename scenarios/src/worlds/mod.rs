@@ -78,12 +78,12 @@ pub enum PrepareOutcome {
 /// Fails if this machine lacks a requirement. The message says what to do.
 pub fn prepare_world(
     kind: WorldKind,
-    etcd: Option<&Path>,
+    etcd_path: Option<&Path>,
     kube: &KubeOptions,
 ) -> Result<PrepareOutcome, WorldSetupError> {
     match kind {
         WorldKind::Sim => Ok(PrepareOutcome::Here(PreparedWorld::Sim)),
-        WorldKind::Process => prepare_process(etcd),
+        WorldKind::Process => prepare_process(etcd_path),
         WorldKind::Serve => Err(WorldSetupError(
             "--world serve works only with `scenarios run --operator COMMAND --adapter FILE`"
                 .to_owned(),
@@ -92,8 +92,8 @@ pub fn prepare_world(
     }
 }
 
-fn world_setup_error(doing: &str, why: impl Display) -> WorldSetupError {
-    WorldSetupError(format!("failed to {doing}: {why}"))
+fn world_setup_error(operation: &str, cause: impl Display) -> WorldSetupError {
+    WorldSetupError(format!("failed to {operation}: {cause}"))
 }
 
 fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError> {
@@ -107,8 +107,8 @@ fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError
 }
 
 #[cfg(target_os = "linux")]
-fn prepare_process(etcd: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
-    let program = EtcdBinary::find(etcd).map_err(|error| WorldSetupError(error.to_string()))?;
+fn prepare_process(etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+    let program = EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
@@ -121,7 +121,7 @@ fn prepare_process(etcd: Option<&Path>) -> Result<PrepareOutcome, WorldSetupErro
 #[cfg(target_os = "linux")]
 pub fn prepare_with_operator(
     kind: WorldKind,
-    etcd: Option<&Path>,
+    etcd_path: Option<&Path>,
     adapter: &Arc<Adapter>,
     (operator, second_build): (&str, Option<&str>),
 ) -> Result<PrepareOutcome, WorldSetupError> {
@@ -129,7 +129,7 @@ pub fn prepare_with_operator(
     if kind != WorldKind::Process {
         return prepare_in_namespaces(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
-    let program = EtcdBinary::find(etcd).map_err(|error| WorldSetupError(error.to_string()))?;
+    let program = EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     let foreign = Some(foreign);
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
 }
@@ -146,10 +146,10 @@ fn prepare_in_namespaces(
 
 #[cfg(not(target_os = "linux"))]
 pub fn prepare_with_operator(
-    _: WorldKind,
-    _: Option<&Path>,
-    _: &Arc<Adapter>,
-    _: (&str, Option<&str>),
+    _kind: WorldKind,
+    _etcd_path: Option<&Path>,
+    _adapter: &Arc<Adapter>,
+    _operator_commands: (&str, Option<&str>),
 ) -> Result<PrepareOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "running the operator as a local process requires Linux namespaces. On this system, deploy \
@@ -159,7 +159,7 @@ pub fn prepare_with_operator(
 }
 
 #[cfg(not(target_os = "linux"))]
-fn prepare_process(_: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+fn prepare_process(_etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "`--world process` requires Linux namespaces. On this system, use `--world sim` or `--world \
          kube`"

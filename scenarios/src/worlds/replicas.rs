@@ -67,15 +67,15 @@ pub(super) fn start_replicated_operator(
     Ok(Arc::new(ReplicatedOperator { deployment, _tasks: tasks }))
 }
 
-fn lease_identity(replica: usize, restarts: u32) -> String {
-    format!("operator-{replica}-{restarts}")
+fn lease_identity(replica_index: usize, restarts: u32) -> String {
+    format!("operator-{replica_index}-{restarts}")
 }
 
-fn replica_options(replica: usize, restarts: u32) -> Options {
+fn replica_options(replica_index: usize, restarts: u32) -> Options {
     let leadership = LeaderElectionConfig {
         namespace: LEASE_NAMESPACE.to_owned(),
         name: LEASE_NAME.to_owned(),
-        identity: lease_identity(replica, restarts),
+        identity: lease_identity(replica_index, restarts),
     };
     Options { leadership: Some(leadership), ..operator_options() }
 }

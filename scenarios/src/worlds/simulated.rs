@@ -57,7 +57,7 @@ pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSe
 pub async fn run(
     world: &Kubernetes,
     pods: PodBackend,
-    start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+    start_operator: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
     request: &RunRequest,
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
@@ -66,7 +66,7 @@ pub async fn run(
     if let Some(pods) = pods.simulated_pods().filter(|_| has_volume_rollback(&request.scenario)) {
         tasks.spawn(pods.take_volume_snapshots());
     }
-    let simulated = SimulatedWorld::start(world.clone(), pods, start, request).await?;
+    let simulated = SimulatedWorld::start(world.clone(), pods, start_operator, request).await?;
     let user = User::new(Arc::new(simulated), NAMESPACE).await;
     let user = user.map_err(|failed| WorldSetupError(failed.to_string()))?;
     let outcome = runner::run_request(&user, request, events).await;
@@ -115,7 +115,7 @@ impl SimulatedWorld {
     async fn start(
         kubernetes: Kubernetes,
         pods: PodBackend,
-        start: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
+        start_operator: impl AsyncFnOnce(Arc<dyn Interceptor>) -> OperatorStartResult,
         request: &RunRequest,
     ) -> Result<Self, WorldSetupError> {
         let add_ons = request.scenario.surroundings.installed;
@@ -128,7 +128,7 @@ impl SimulatedWorld {
         let runtime = pods.simulated_pods().map(|pods| pods.runtime.clone());
         let recorder = CallRecorder::new(inner, kubernetes.clone(), runtime);
         let recorder = Arc::new(recorder.with_adapter(request.adapter.clone()));
-        let operator = start(recorder.clone()).await?;
+        let operator = start_operator(recorder.clone()).await?;
         let host = kubernetes.net().add_host("user");
         let host = host.map_err(|error| {
             world_setup_error("create the simulated host for the test clients", error)

@@ -60,16 +60,16 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays the target pod's traffic with all other pods and with `hosts`.
+    /// Drops or delays the target pod's traffic with all other pods and with `extra_peers`.
     pub(super) fn inject_network_fault(
         &self,
         fault: &ActiveFault,
-        packets: NetworkFault,
-        hosts: &[HostId],
+        effect: NetworkFault,
+        extra_peers: &[HostId],
     ) -> WorldResult {
-        match (self, packets) {
-            (Self::Simulated(pods), packets) => {
-                inject_simulated_network_fault(pods, fault, packets, hosts)
+        match (self, effect) {
+            (Self::Simulated(pods), effect) => {
+                inject_simulated_network_fault(pods, fault, effect, extra_peers)
             }
             #[cfg(target_os = "linux")]
             (Self::Processes(faults), NetworkFault::Lost { to: true, from: true })
@@ -91,17 +91,17 @@ impl PodBackend {
 fn inject_simulated_network_fault(
     pods: &SimPods,
     fault: &ActiveFault,
-    packets: NetworkFault,
-    hosts: &[HostId],
+    effect: NetworkFault,
+    extra_peers: &[HostId],
 ) -> WorldResult {
     let Some(host) = pods.runtime.pod_host_id(NAMESPACE, &fault.victim.pod) else { return Ok(()) };
-    let (to_it, from_it) = match packets {
+    let (to_it, from_it) = match effect {
         NetworkFault::Lost { to, from } => (to, from),
         NetworkFault::Late => (true, true),
     };
     let peers =
         pods.runtime.pod_hosts_in_namespace(NAMESPACE).into_iter().filter(|peer| *peer != host);
-    let links = peers.chain(hosts.iter().copied());
+    let links = peers.chain(extra_peers.iter().copied());
     let only =
         fault.victim.peer.as_ref().map(|peer| pods.runtime.pod_host_id(NAMESPACE, &peer.pod));
     let links = links.filter(|peer| only.is_none_or(|only| only == Some(*peer)));
@@ -110,14 +110,14 @@ fn inject_simulated_network_fault(
         links.filter(|(is_affected, ..)| *is_affected).map(|(_, from, to)| (from, to)).collect();
     let net = pods.net.clone();
     for (from, to) in &links {
-        match packets {
+        match effect {
             NetworkFault::Lost { .. } => net.cut(*from, *to),
             NetworkFault::Late => net.set_extra_latency(*from, *to, SLOW_NETWORK_DELAY),
         }
     }
     fault.add_undo(move || {
         for (from, to) in &links {
-            match packets {
+            match effect {
                 NetworkFault::Lost { .. } => net.heal(*from, *to),
                 NetworkFault::Late => net.set_extra_latency(*from, *to, Duration::ZERO),
             }
@@ -127,8 +127,8 @@ fn inject_simulated_network_fault(
 }
 
 #[cfg(target_os = "linux")]
-fn ignore_not_found<E: Into<std::io::Error>>(done: Result<(), E>) -> WorldResult {
-    match done.map_err(Into::into) {
+fn ignore_not_found<E: Into<std::io::Error>>(result: Result<(), E>) -> WorldResult {
+    match result.map_err(Into::into) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(unsupported_error(&format!(": {error}")))
         }

@@ -37,10 +37,10 @@ pub struct ThirdPartyOperator {
 impl ThirdPartyOperator {
     pub(super) fn from_commands(
         adapter: &Arc<Adapter>,
-        operator: &str,
-        second_build: Option<&str>,
+        command: &str,
+        second_build_command: Option<&str>,
     ) -> Result<Self, WorldSetupError> {
-        let arguments = reproduce::split(operator).unwrap_or_default();
+        let arguments = reproduce::split(command).unwrap_or_default();
         let program = arguments.iter().map(Path::new).find(|argument| argument.exists());
         let crds = adapter.load_crds(program.unwrap_or(Path::new("")));
         let crds = crds.map_err(|why| WorldSetupError(format!("failed to {why}")))?;
@@ -54,8 +54,8 @@ impl ThirdPartyOperator {
             ))
         })?;
         let commands = OperatorCommands {
-            operator: operator.to_owned(),
-            another_build: second_build.map(str::to_owned),
+            operator: command.to_owned(),
+            another_build: second_build_command.map(str::to_owned),
             environment: adapter.environment.clone(),
         };
         Ok(Self { adapter: Arc::clone(adapter), busybox, commands, crds })

@@ -21,12 +21,12 @@ pub(crate) fn pod_command_env(pod: &Pod) -> CommandEnv {
     values.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
-/// Returns the source address that this machine uses to reach `pod`. No packet is sent.
-pub(crate) fn local_source_address(pod: IpAddr) -> Option<IpAddr> {
+/// Returns the source address that this machine uses to reach `pod_ip`. No packet is sent.
+pub(crate) fn local_source_address(pod_ip: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
-        if pod.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        if pod_ip.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;
-    socket.connect(SocketAddr::new(pod, 2379)).ok()?;
+    socket.connect(SocketAddr::new(pod_ip, 2379)).ok()?;
     socket.local_addr().ok().map(|address| address.ip())
 }
 

@@ -24,6 +24,6 @@ pub use crate::compat::worlds_kube::*;
 use chaos::{inspect::format_error_chain, world::WorldSetupError};
 pub use options::{KubeOptions, OperatorChoice, PodAccessChoice};
 
-fn kube_setup_error(doing: &str, error: &kube::Error) -> WorldSetupError {
-    super::world_setup_error(doing, format_error_chain(error))
+fn kube_setup_error(operation: &str, error: &kube::Error) -> WorldSetupError {
+    super::world_setup_error(operation, format_error_chain(error))
 }

@@ -31,22 +31,22 @@ pub(crate) struct RunNamespace {
 }
 
 impl RunNamespace {
-    /// Uses the existing namespace `given`, or creates a temporary one if that is `None`.
+    /// Uses the existing namespace `existing_name`, or creates a temporary one if that is `None`.
     pub(crate) async fn use_existing_or_create_temp(
         kube: &Client,
-        given: Option<&str>,
+        existing_name: Option<&str>,
     ) -> Result<Self, WorldSetupError> {
         let namespaces: Api<Namespace> = Api::all(kube.clone());
-        let name = match given {
+        let name = match existing_name {
             Some(name) => namespaces.get(name).await.map(|_| name.to_owned()),
             None => create_temp_namespace(&namespaces).await,
         };
         let name = name.map_err(|error| {
-            let doing = given
+            let doing = existing_name
                 .map_or("create a namespace".to_owned(), |it| format!("find the namespace {it}"));
             kube_setup_error(&doing, &error)
         })?;
-        let is_temporary = given.is_none();
+        let is_temporary = existing_name.is_none();
         let mut namespace =
             Self { kube: kube.clone(), name, is_temporary, preexisting_pvc_uids: BTreeSet::new() };
         let doing = format!("list the PVCs in namespace {}", namespace.name);

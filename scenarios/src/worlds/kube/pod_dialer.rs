@@ -168,8 +168,8 @@ impl PodDialer {
         opened.map_err(|error| format_error_chain(&error))
     }
 
-    async fn forwarded_address(&self, to: SocketAddr) -> Result<SocketAddr, String> {
-        let address = to.ip().to_string();
+    async fn forwarded_address(&self, pod_address: SocketAddr) -> Result<SocketAddr, String> {
+        let address = pod_address.ip().to_string();
         let has_address = |pod: &Pod| {
             let status = pod.status.as_ref();
             let live = status.is_some_and(|it| it.phase.as_deref() == Some("Running"));
@@ -179,7 +179,7 @@ impl PodDialer {
         let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
-        self.forwarder.local_address(name, uid, to.port()).await
+        self.forwarder.local_address(name, uid, pod_address.port()).await
     }
 
     /// Returns the ready endpoints of `service`. Each call starts the list at the next endpoint (round robin).

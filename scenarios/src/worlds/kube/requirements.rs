@@ -57,13 +57,13 @@ pub(crate) async fn check_scenario_requirements(
     }
 }
 
-/// Returns the scenario line for the first requirement in `places` that the real Kubernetes cluster does not meet.
+/// Returns the scenario line for the first requirement in `topology` that the real Kubernetes cluster does not meet.
 fn first_unmet_requirement(
-    places: ClusterTopology,
+    topology: ClusterTopology,
     nodes: &[Node],
     classes: &[StorageClass],
 ) -> Option<&'static str> {
-    if places.control_plane && !nodes.iter().any(has_control_plane_taint) {
+    if topology.control_plane && !nodes.iter().any(has_control_plane_taint) {
         return Some(CONTROL_PLANE_SENTENCE);
     }
     let is_default = |class: &&StorageClass| {
@@ -73,12 +73,12 @@ fn first_unmet_requirement(
     let provisioner = class.map_or("", |class| class.provisioner.as_str());
     let zones: BTreeSet<&String> =
         nodes.iter().filter_map(|it| it.labels().get(ZONE_LABEL)).collect();
-    let is_met = match places.volumes {
+    let is_met = match topology.volumes {
         VolumeTopology::Everywhere => true,
         VolumeTopology::Node => LOCAL_PROVISIONERS.contains(&provisioner),
         VolumeTopology::Zone => ZONAL_PROVISIONERS.contains(&provisioner) && zones.len() > 1,
     };
-    if is_met { None } else { volume_topology_sentence(places.volumes) }
+    if is_met { None } else { volume_topology_sentence(topology.volumes) }
 }
 
 fn has_control_plane_taint(node: &Node) -> bool {

@@ -192,10 +192,10 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
     )
 }
 
-/// Waits for SIGINT or SIGTERM and sets `flag`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second signal.
-async fn wait_for_interrupt(signals: &mut SignalListener, flag: &AtomicBool) {
+/// Waits for SIGINT or SIGTERM and sets `interrupted`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second signal.
+async fn wait_for_interrupt(signals: &mut SignalListener, interrupted: &AtomicBool) {
     signals.next().await;
-    flag.store(true, Ordering::Relaxed);
+    interrupted.store(true, Ordering::Relaxed);
     tokio::select! {
         () = sleep(SHUTDOWN_GRACE_PERIOD) => {}
         () = signals.next() => {}

@@ -63,25 +63,25 @@ impl KubeWorld {
     async fn run_fault_command_with_undo(
         &self,
         fault: &ActiveFault,
-        (begin, end): (HostCommand, HostCommand),
+        (inject, undo): (HostCommand, HostCommand),
         env: CommandEnv,
     ) -> WorldResult {
-        self.commands.check_defined(begin)?;
-        self.register_undo_command(fault, end, env.clone())?;
-        self.commands.run(begin, &env).await
+        self.commands.check_defined(inject)?;
+        self.register_undo_command(fault, undo, env.clone())?;
+        self.commands.run(inject, &env).await
     }
 
     fn register_undo_command(
         &self,
         fault: &ActiveFault,
-        end: HostCommand,
+        undo: HostCommand,
         env: CommandEnv,
     ) -> WorldResult {
-        self.commands.check_defined(end)?;
+        self.commands.check_defined(undo)?;
         let commands = Arc::new(self.commands.clone());
         fault.add_async_undo(move || {
             let (commands, env) = (Arc::clone(&commands), env.clone());
-            async move { commands.run(end, &env).await }
+            async move { commands.run(undo, &env).await }
         });
         Ok(())
     }
@@ -109,14 +109,14 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to block in order to isolate the member whose IP is `own`. These are the IPs of the other pods
+    /// Returns the IPs to block in order to isolate the member whose IP is `member_ip`. These are the IPs of the other pods
     /// in the namespace, of the operator, and of this machine.
-    fn ips_to_block_for_partition(&self, own: IpAddr) -> Vec<IpAddr> {
+    fn ips_to_block_for_partition(&self, member_ip: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_uids_and_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
         peers.extend(self.operator.pod_ips());
-        peers.extend(local_source_address(own));
-        peers.retain(|other| *other != own);
+        peers.extend(local_source_address(member_ip));
+        peers.retain(|other| *other != member_ip);
         peers.sort_unstable();
         peers.dedup();
         peers

@@ -35,7 +35,7 @@ impl SimNetworkBridge {
     pub(super) fn create_network_namespace(
         &self,
         host: HostId,
-        tap: Option<ClientInstrumentation>,
+        instrumentation: Option<ClientInstrumentation>,
     ) -> io::Result<OwnedFd> {
         let (namespace, (listeners, dns_socket)) = network::create_loopback_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
@@ -43,7 +43,7 @@ impl SimNetworkBridge {
             Ok((listeners, net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?))
         })?;
         let connector = Connector::new(Arc::clone(&self.net), self.names.clone(), host);
-        let gateway = Gateway { connector, tap };
+        let gateway = Gateway { connector, tap: instrumentation };
         for listener in listeners {
             let listener = listener?;
             listener.set_nonblocking(true)?;

@@ -56,13 +56,13 @@ impl Busybox {
 
     /// Writes the container's root filesystem under `root`. It reuses the etcd image's layout, with busybox mounted in
     /// place of etcd. Commands such as `/bin/sh` are therefore symlinks to `ETCD_PATH`.
-    fn write_root_filesystem(&self, root: &Path, program: &ContainerLaunchSpec) -> io::Result<()> {
+    fn write_root_filesystem(&self, root: &Path, spec: &ContainerLaunchSpec) -> io::Result<()> {
         image::write_image_files(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
-        for folder in program.disks.keys().map(String::as_str).chain(["bin"]) {
+        for folder in spec.disks.keys().map(String::as_str).chain(["bin"]) {
             fs::create_dir_all(host_path_rejecting_dotdot(root, folder)?)?;
         }
-        for (path, content) in &program.files {
+        for (path, content) in &spec.files {
             let path = host_path_rejecting_dotdot(root, path)?;
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;

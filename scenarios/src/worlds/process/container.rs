@@ -99,12 +99,12 @@ pub(super) fn enter_container_namespaces(network: &OwnedFd, hostname: &str) -> i
     Ok(())
 }
 
-/// Resolves `name` against the `PATH` value `search`, with the same errors as a container runtime.
-pub(super) fn find_executable(name: &str, search: &str) -> io::Result<PathBuf> {
+/// Resolves `name` against the `PATH` value `search_path`, with the same errors as a container runtime.
+pub(super) fn find_executable(name: &str, search_path: &str) -> io::Result<PathBuf> {
     let (mut places, missing): (Vec<_>, _) = if name.contains('/') {
         (vec![PathBuf::from(name)], format!("stat {name}: no such file or directory"))
     } else {
-        let places = search.split(':').map(|folder| Path::new(folder).join(name));
+        let places = search_path.split(':').map(|folder| Path::new(folder).join(name));
         (places.collect(), "executable file not found in $PATH".to_owned())
     };
     places.retain(|place| place.is_file());

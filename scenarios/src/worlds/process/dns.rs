@@ -48,25 +48,25 @@ impl DnsServer {
         Ok(Self { names })
     }
 
-    pub(super) fn set_resolver(&self, names: Arc<dyn Resolve>) {
-        *self.names.lock() = Some(names);
+    pub(super) fn set_resolver(&self, resolver: Arc<dyn Resolve>) {
+        *self.names.lock() = Some(resolver);
     }
 }
 
-fn serve_queries(socket: &UdpSocket, names: &Mutex<Option<Arc<dyn Resolve>>>) {
+fn serve_queries(socket: &UdpSocket, resolver: &Mutex<Option<Arc<dyn Resolve>>>) {
     let mut packet = [0; 4096];
     loop {
         // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
         let Ok((length, client)) = socket.recv_from(&mut packet) else { continue };
-        let current = names.lock().clone();
-        if let Some(reply) = current.and_then(|names| build_response(&packet[..length], &*names)) {
+        let current = resolver.lock().clone();
+        if let Some(reply) = current.and_then(|resolver| build_response(&packet[..length], &*resolver)) {
             let _ = socket.send_to(&reply, client);
         }
     }
 }
 
 /// Builds the response to one datagram. Returns `None` if it is not a DNS query.
-pub(super) fn build_response(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u8>> {
+pub(super) fn build_response(packet: &[u8], resolver: &dyn Resolve) -> Option<Vec<u8>> {
     let request = Message::from_vec(packet).ok()?;
     if request.metadata.message_type != MessageType::Query {
         return None;
@@ -75,15 +75,15 @@ pub(super) fn build_response(packet: &[u8], names: &dyn Resolve) -> Option<Vec<u
     reply.metadata.authoritative = true;
     reply.metadata.recursion_desired = request.metadata.recursion_desired;
     for query in &request.queries {
-        add_answers(&mut reply, query, names);
+        add_answers(&mut reply, query, resolver);
         reply.add_query(query.clone());
     }
     reply.to_vec().ok()
 }
 
-fn add_answers(reply: &mut Message, query: &Query, names: &dyn Resolve) {
+fn add_answers(reply: &mut Message, query: &Query, resolver: &dyn Resolve) {
     let name = query.name().to_ascii().trim_end_matches('.').to_ascii_lowercase();
-    let found = if name.ends_with(CLUSTER_DOMAIN) { names.resolve(&name) } else { Vec::new() };
+    let found = if name.ends_with(CLUSTER_DOMAIN) { resolver.resolve(&name) } else { Vec::new() };
     if found.is_empty() {
         reply.metadata.response_code = ResponseCode::NXDomain;
     } else if query.query_type() == RecordType::A {

@@ -51,30 +51,30 @@ impl EtcdBinary {
     /// # Errors
     ///
     /// If there is none, or if its `--version` output is not etcd's.
-    pub fn find(option: Option<&Path>) -> Result<Self, FindEtcdError> {
-        let (variable, search) = (env::var_os(ETCD_BIN_ENV), env::var_os("PATH"));
-        Self::find_from_flag_or_env(option, variable.as_deref(), search.as_deref())
+    pub fn find(etcd_flag: Option<&Path>) -> Result<Self, FindEtcdError> {
+        let (etcd_bin_env, search_path) = (env::var_os(ETCD_BIN_ENV), env::var_os("PATH"));
+        Self::find_from_flag_or_env(etcd_flag, etcd_bin_env.as_deref(), search_path.as_deref())
     }
 
     fn find_from_flag_or_env(
-        option: Option<&Path>,
-        variable: Option<&OsStr>,
-        search: Option<&OsStr>,
+        etcd_flag: Option<&Path>,
+        etcd_bin_env: Option<&OsStr>,
+        search_path: Option<&OsStr>,
     ) -> Result<Self, FindEtcdError> {
-        if let Some(path) = option {
+        if let Some(path) = etcd_flag {
             return Self::from_path(path, "--etcd");
         }
-        if let Some(path) = variable.filter(|value| !value.is_empty()).map(Path::new) {
+        if let Some(path) = etcd_bin_env.filter(|value| !value.is_empty()).map(Path::new) {
             return Self::from_path(path, ETCD_BIN_ENV);
         }
-        let mut paths = search.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
+        let mut paths = search_path.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
         let path = paths.find(|path| is_executable(path)).ok_or(FindEtcdError::NotFound)?;
         Self::from_path(&path, "PATH")
     }
 
-    fn from_path(path: &Path, named_by: &'static str) -> Result<Self, FindEtcdError> {
+    fn from_path(path: &Path, path_source: &'static str) -> Result<Self, FindEtcdError> {
         let not_etcd =
-            |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by, reason };
+            |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by: path_source, reason };
         let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
         let text = run_version_command(&found).map_err(|error| not_etcd(error.to_string()))?;
         let version = parse_version_output(&text)

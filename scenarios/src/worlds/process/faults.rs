@@ -91,8 +91,8 @@ impl ProcessFaultInjector {
     ///
     /// # Errors
     /// When the netlink request fails.
-    pub fn remove_one_way_partition(&self, cut: &OneWayPartition) -> io::Result<()> {
-        network::remove_blackhole_rule(cut.from, cut.to)
+    pub fn remove_one_way_partition(&self, partition: &OneWayPartition) -> io::Result<()> {
+        network::remove_blackhole_rule(partition.from, partition.to)
     }
 
     /// Brings the pod's network link up or down.
@@ -117,11 +117,11 @@ impl ProcessFaultInjector {
         &self,
         namespace: &str,
         name: &str,
-        act: impl FnOnce(&Pod) -> T,
+        action: impl FnOnce(&Pod) -> T,
     ) -> Result<T, NoSuchPod> {
         let pods = self.pods.lock();
         let missing = || NoSuchPod { namespace: namespace.to_owned(), name: name.to_owned() };
-        pods.find_by_name(namespace, name).map(act).ok_or_else(missing)
+        pods.find_by_name(namespace, name).map(action).ok_or_else(missing)
     }
 }
 

@@ -69,8 +69,8 @@ impl ImageRegistry {
 
 /// Extracts the etcd version from a reference such as `quay.io/coreos/etcd:v3.5.21` or `registry.k8s.io/etcd:3.5.21-0`,
 /// dropping the image build suffix.
-fn etcd_version(reference: &str) -> Option<&str> {
-    let name = reference.rsplit('/').next()?;
+fn etcd_version(image_reference: &str) -> Option<&str> {
+    let name = image_reference.rsplit('/').next()?;
     let tag = name.split('@').next()?.strip_prefix("etcd:")?;
     let version = tag.strip_prefix('v').unwrap_or(tag);
     Some(match version.rsplit_once('-') {

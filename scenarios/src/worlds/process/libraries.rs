@@ -31,9 +31,9 @@ fn is_dynamically_linked(program: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-fn read_bytes_at<const N: usize>(file: &File, at: u64) -> io::Result<[u8; N]> {
+fn read_bytes_at<const N: usize>(file: &File, offset: u64) -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    file.read_exact_at(&mut bytes, at)?;
+    file.read_exact_at(&mut bytes, offset)?;
     Ok(bytes)
 }
 

@@ -76,11 +76,11 @@ pub(super) fn init_sandbox_network() -> io::Result<()> {
     })
 }
 
-/// Creates a pod's network namespace and veth pair. `number` makes the interface names unique.
-pub(super) fn create_pod_network(number: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
+/// Creates a pod's network namespace and veth pair. `interface_suffix` makes the interface names unique.
+pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Result<PodNetwork> {
     let namespace = create_empty_net_namespace()?;
-    let link = format!("pod{number}");
-    let inner = format!("in{number}");
+    let link = format!("pod{interface_suffix}");
+    let inner = format!("in{interface_suffix}");
     with_netlink(None, async |netlink| {
         netlink.link().add(LinkVeth::new(&link, &inner).build()).execute().await?;
         let inside = LinkUnspec::new_with_name(&inner).setns_by_fd(namespace.as_raw_fd());
@@ -137,9 +137,9 @@ async fn bring_link_up(netlink: &Handle, index: u32) -> Result<(), rtnetlink::Er
     netlink.link().set(LinkUnspec::new_with_index(index).up().build()).execute().await
 }
 
-async fn add_pod_route(netlink: &Handle, index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
+async fn add_pod_route(netlink: &Handle, interface_index: u32, ip: Ipv4Addr) -> Result<(), rtnetlink::Error> {
     let route = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(ip, 32);
-    let route = route.output_interface(index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
+    let route = route.output_interface(interface_index).scope(RouteScope::Link).pref_source(POD_GATEWAY_IP);
     netlink.route().add(route.build()).execute().await
 }
 

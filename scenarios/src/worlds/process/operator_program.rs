@@ -168,12 +168,12 @@ impl OperatorSupervisor {
         CallCounts::from(&self.counter).total_write_count()
     }
 
-    fn record_exit(&self, how: String) {
+    fn record_exit(&self, exit_reason: String) {
         self.world.net().kill(self.host, KillMode::Process);
         let mut state = self.state.lock();
         state.process = None;
         if !state.was_killed {
-            state.crash = Some(how);
+            state.crash = Some(exit_reason);
         }
     }
 

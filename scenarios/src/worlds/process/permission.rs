@@ -53,7 +53,7 @@ const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
     ("user.max_user_namespaces", "0", "16384"),
 ];
 
-fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
+fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
         "\nRunning etcd or the operator as a real process needs a private network namespace, but \
          this user is not allowed to create one.",
@@ -61,7 +61,7 @@ fn permission_advice(setting: impl Fn(&str) -> Option<String>) -> String {
     let mut found = false;
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
-        if setting(&path).is_some_and(|value| value.trim() == blocking) {
+        if read_sysctl(&path).is_some_and(|value| value.trim() == blocking) {
             found = true;
             // Writing to a `String` cannot fail.
             let _ = write!(text, "\n  The sysctl {name} is {blocking}. To change it, run: sudo \

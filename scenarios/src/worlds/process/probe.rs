@@ -9,8 +9,8 @@ use simulator::net::Stream;
 use tokio::net::TcpStream;
 
 /// Opens a TCP connection for a probe. If the connection is refused, the error text matches the real kubelet's.
-pub(super) async fn connect(to: SocketAddr) -> io::Result<Stream> {
-    let connected = TcpStream::connect(to).await;
+pub(super) async fn connect(address: SocketAddr) -> io::Result<Stream> {
+    let connected = TcpStream::connect(address).await;
     connected.map(Stream::new).map_err(|error| match error.kind() {
         ErrorKind::ConnectionRefused => io::Error::new(error.kind(), "connection refused"),
         _ => error,

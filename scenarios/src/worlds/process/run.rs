@@ -33,7 +33,7 @@ use crate::{
 /// Runs a scenario in real time on real etcd processes.
 pub fn run(
     sandbox: &NamespaceSandbox,
-    program: &EtcdBinary,
+    etcd_binary: &EtcdBinary,
     third_party: Option<&ThirdPartyOperator>,
     request: &RunRequest,
     events: EventSink<'_>,
@@ -49,7 +49,7 @@ pub fn run(
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     runtime.block_on(async {
         let options = world_options(surroundings, Seed(request.seed));
-        let (world, faults) = start_world(sandbox, program, options).await.map_err(failed)?;
+        let (world, faults) = start_world(sandbox, etcd_binary, options).await.map_err(failed)?;
         let pods = PodBackend::Processes(faults);
         let start = async |interceptor| match third_party {
             Some(third_party) => third_party.start(&world, interceptor).await,
@@ -61,10 +61,10 @@ pub fn run(
 
 const MAX_TRACE_LINES: usize = 1_000_000;
 
-/// Starts a simulated Kubernetes whose pods run the real etcd `program`. Only one may run in `sandbox` at a time.
+/// Starts a simulated Kubernetes whose pods run the real etcd `etcd_binary`. Only one may run in `sandbox` at a time.
 async fn start_world(
     sandbox: &NamespaceSandbox,
-    program: &EtcdBinary,
+    etcd_binary: &EtcdBinary,
     options: WorldOptions,
 ) -> io::Result<(World, ProcessFaultInjector)> {
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
@@ -75,7 +75,7 @@ async fn start_world(
     let mut faults = None;
     let runtime = |context: RuntimeContext| {
         sandbox.set_resolver(context.resolver);
-        let programs = vec![program.clone()];
+        let programs = vec![etcd_binary.clone()];
         let runtime = ProcessRuntime::new(sandbox, programs, clock, trace, context.wake);
         faults = Some(runtime.fault_injector());
         runtime

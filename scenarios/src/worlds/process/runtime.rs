@@ -74,8 +74,8 @@ struct ContainerEventQueue {
 }
 
 impl ContainerEventQueue {
-    fn push(&self, observation: RuntimeEvent) {
-        self.observations.lock().push(observation);
+    fn push(&self, event: RuntimeEvent) {
+        self.observations.lock().push(event);
         self.wake.notify_one();
     }
 }
@@ -289,8 +289,8 @@ impl Pod {
         &self,
         id: ContainerId,
         container: &Container,
-        program: &Path,
-        volumes: &Path,
+        executable: &Path,
+        volumes_dir: &Path,
     ) -> io::Result<(ContainerSpec, BTreeMap<String, PathBuf>)> {
         let folder = self.folder.join(format!("{}-{}", container.name, id.0));
         let root = folder.join("root");
@@ -298,13 +298,13 @@ impl Pod {
         for file in ["resolv.conf", "hosts", "hostname"] {
             fs::copy(self.folder.join(file), root.join("etc").join(file))?;
         }
-        let mut binds = image::bind_mounts(program)?;
+        let mut binds = image::bind_mounts(executable)?;
         let mut files = BTreeMap::new();
         for (target, volume) in &container.mounts {
             let name = target.trim_matches('/').replace('/', "~");
             let source = match volume {
                 Volume::Files(_) => folder.join("files").join(name),
-                Volume::Persistent { volume } => volumes.join(volume),
+                Volume::Persistent { volume } => volumes_dir.join(volume),
                 Volume::Scratch => self.folder.join("scratch").join(name),
             };
             fs::create_dir_all(&source)?;

@@ -51,8 +51,8 @@ impl NamespaceSandbox {
     }
 
     /// Sets the resolver that the sandbox's DNS server uses to answer queries.
-    pub fn set_resolver(&self, names: Arc<dyn Resolve>) {
-        self.dns.set_resolver(names);
+    pub fn set_resolver(&self, resolver: Arc<dyn Resolve>) {
+        self.dns.set_resolver(resolver);
     }
 
     /// Returns the run's private in-memory directory.
@@ -100,7 +100,7 @@ fn remount(target: &str, flags: MsFlags) -> io::Result<()> {
 
 /// Makes libc resolve names only through the cluster DNS, by mounting new files over `resolv.conf` and `nsswitch.conf`.
 /// `nsswitch.conf` is replaced because the host's copy could send queries to a resolver daemon on the host.
-fn use_cluster_dns(disk: &Path) -> io::Result<()> {
+fn use_cluster_dns(tmpfs_dir: &Path) -> io::Result<()> {
     let settings = [
         ("/etc/resolv.conf", resolv_conf(&["svc.cluster.local", "cluster.local"])),
         ("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n".to_owned()),
@@ -108,7 +108,7 @@ fn use_cluster_dns(disk: &Path) -> io::Result<()> {
     for (target, content) in settings {
         // If the host lacks the file, libc queries 127.0.0.1, where the DNS server also listens.
         let Ok(target) = fs::canonicalize(target) else { continue };
-        let source = disk.join(target.file_name().unwrap_or_default());
+        let source = tmpfs_dir.join(target.file_name().unwrap_or_default());
         fs::write(&source, content)?;
         mount(Some(&source), &target, None::<&str>, MsFlags::MS_BIND, None::<&str>)?;
     }
@@ -120,8 +120,8 @@ pub(super) const DNS_SEARCH_DOMAINS: [&str; 3] =
     ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"];
 
 /// Returns the `resolv.conf` that the kubelet writes for `dnsPolicy: ClusterFirst`.
-pub(super) fn resolv_conf(search: &[&str]) -> String {
-    format!("search {}\nnameserver {CLUSTER_DNS_IP}\noptions ndots:5\n", search.join(" "))
+pub(super) fn resolv_conf(search_domains: &[&str]) -> String {
+    format!("search {}\nnameserver {CLUSTER_DNS_IP}\noptions ndots:5\n", search_domains.join(" "))
 }
 
 #[cfg(test)]

@@ -128,16 +128,16 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Sends `signal` to the process `command`, and sets an alarm to kill the process after `KILL_DELAY_SECONDS`. A process
+/// Sends `signal` to the process `pid`, and sets an alarm to kill the process after `KILL_DELAY_SECONDS`. A process
 /// with no handler for `signal` is killed immediately instead. It is PID 1 of its namespace, and Linux does not deliver
 /// a signal to PID 1 unless there is a handler.
-fn terminate_gracefully(command: Pid, signal: Signal) -> nix::Result<()> {
-    if !has_signal_handler(command, signal) {
-        return kill(command, Signal::SIGKILL);
+fn terminate_gracefully(pid: Pid, signal: Signal) -> nix::Result<()> {
+    if !has_signal_handler(pid, signal) {
+        return kill(pid, Signal::SIGKILL);
     }
     // Use an alarm, because threads cannot be spawned after unsharing the PID namespace.
     alarm::set(KILL_DELAY_SECONDS);
-    kill(command, signal)
+    kill(pid, signal)
 }
 
 fn has_signal_handler(process: Pid, signal: Signal) -> bool {

@@ -123,8 +123,8 @@ impl DeployedOperator {
         Ok(())
     }
 
-    /// Scales the operator's Deployments to 0, or back to their previous size if `up` is true.
-    pub(super) async fn set_scaled_up(&self, up: bool) -> WorldResult {
+    /// Scales the operator's Deployments to 0, or back to their previous size if `scale_up` is true.
+    pub(super) async fn set_scaled_up(&self, scale_up: bool) -> WorldResult {
         let all: Api<Deployment> = Api::all(self.kube.clone());
         let found = all.list(&ListParams::default().labels(&self.label)).await;
         let found =
@@ -135,7 +135,7 @@ impl DeployedOperator {
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
             let replicas =
-                save_or_restore_replicas(&mut self.original_replicas.lock(), key, current, up);
+                save_or_restore_replicas(&mut self.original_replicas.lock(), key, current, scale_up);
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;
@@ -163,19 +163,19 @@ impl DeployedOperator {
     }
 }
 
-/// Returns the replica count to set on a Deployment. When scaling down, saves the current count in `original` and
+/// Returns the replica count to set on a Deployment. When scaling down, saves the current count in `saved_replicas` and
 /// returns 0. When scaling up, returns the saved count.
 fn save_or_restore_replicas(
-    original: &mut BTreeMap<String, i32>,
-    key: String,
+    saved_replicas: &mut BTreeMap<String, i32>,
+    deployment: String,
     current: i32,
-    up: bool,
+    scale_up: bool,
 ) -> i32 {
-    if up {
-        return original.remove(&key).unwrap_or(current);
+    if scale_up {
+        return saved_replicas.remove(&deployment).unwrap_or(current);
     }
     // If faults overlap, the Deployment is already at 0, which is not the count to restore.
-    original.entry(key).or_insert(current);
+    saved_replicas.entry(deployment).or_insert(current);
     0
 }
 

@@ -154,8 +154,8 @@ impl Operator {
     }
 }
 
-fn failed_to_run_error(doing: &str, error: &std::io::Error) -> WorldOperationError {
-    WorldOperationError::Host { doing: doing.to_owned(), why: error.to_string() }
+fn failed_to_run_error(command: &str, error: &std::io::Error) -> WorldOperationError {
+    WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 
 /// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.
