@@ -61,9 +61,9 @@ async fn query_member(
     endpoint: &EtcdEndpointConnector,
     pod: &str,
     address: &str,
-    known: Option<Client>,
+    cached_client: Option<Client>,
 ) -> Option<(Client, MemberStatus)> {
-    let mut client = match known {
+    let mut client = match cached_client {
         Some(client) => client,
         None if pod.starts_with(EXTERNAL_ETCD_NAME) => {
             timeout(REQUEST_TIMEOUT, endpoint.dial_external_member(address)).await.ok()?.ok()?

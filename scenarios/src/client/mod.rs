@@ -141,13 +141,13 @@ impl User {
 type UserResult<T> = Result<T, WorldOperationError>;
 
 trait KubeErrorContext<T> {
-    /// Converts an error to a Kubernetes error that reads "failed to `doing`: …".
-    fn context(self, doing: &str) -> UserResult<T>;
+    /// Converts an error to a Kubernetes error that reads "failed to `operation`: …".
+    fn context(self, operation: &str) -> UserResult<T>;
 }
 
 impl<T, E: std::error::Error> KubeErrorContext<T> for Result<T, E> {
-    fn context(self, doing: &str) -> UserResult<T> {
-        self.map_err(|error| kubernetes_error(doing, error))
+    fn context(self, operation: &str) -> UserResult<T> {
+        self.map_err(|error| kubernetes_error(operation, error))
     }
 }
 

@@ -59,23 +59,23 @@ impl User {
         self.merge_into_spec(name, json!({"size": size}), &format!("set the size to {size}")).await
     }
 
-    /// Merges `spec` into the cluster's spec. `doing` describes the change for error messages.
+    /// Merges `spec` into the cluster's spec. `operation` describes the change for error messages.
     pub(crate) async fn change_spec(
         &self,
         cluster: &Cluster,
-        doing: &impl ToString,
+        operation: &impl ToString,
         spec: Value,
     ) -> WorldResult {
-        self.merge_into_spec(&cluster.name, spec, &doing.to_string()).await
+        self.merge_into_spec(&cluster.name, spec, &operation.to_string()).await
     }
 
-    async fn merge_into_spec(&self, name: &str, spec: Value, doing: &str) -> WorldResult {
+    async fn merge_into_spec(&self, name: &str, spec: Value, operation: &str) -> WorldResult {
         let patch = match self.world.adapter() {
             Some(adapter) => adapter_mapping::translate_patch(adapter, name, &spec)
-                .ok_or_else(|| self.unsupported_in_world_error(doing))?,
+                .ok_or_else(|| self.unsupported_in_world_error(operation))?,
             None => json!({"spec": spec}),
         };
-        merge_patch(&self.clusters_api(), name, &patch).await.context(doing)
+        merge_patch(&self.clusters_api(), name, &patch).await.context(operation)
     }
 
     pub(crate) async fn delete_cluster(&self, name: &str) -> WorldResult {

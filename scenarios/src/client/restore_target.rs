@@ -67,11 +67,11 @@ impl From<&KeyValue> for RecordedKeyValue {
 }
 
 impl User {
-    /// Enables continuous backup, and sets `spec.backup.continuous.interval` to `within`.
+    /// Enables continuous backup, and sets `spec.backup.continuous.interval` to `interval`.
     pub(crate) async fn enable_continuous_backup(
         &self,
         cluster: &Cluster,
-        within: Span,
+        interval: Span,
     ) -> WorldResult {
         self.ensure_backup_pvc().await?;
         let clusters = self.namespaced_dynamic_api(ETCD_CLUSTERS);
@@ -79,7 +79,7 @@ impl User {
         let known = found.data["spec"]["backup"]["schedule"].as_str();
         let options = json!({
             "store": {"volume": {"claimName": BACKUP_PVC_NAME}}, "schedule": known.unwrap_or("0 * * * *"),
-            "continuous": {"interval": format!("{}s", within.duration().as_secs().max(1))},
+            "continuous": {"interval": format!("{}s", interval.duration().as_secs().max(1))},
         });
         self.patch_cluster(&cluster.name, json!({"spec": {"backup": options}})).await
     }
@@ -179,7 +179,7 @@ impl User {
     async fn compare_with_restore_target(
         &self,
         target: &RecordedRestoreTarget,
-        exactly: bool,
+        require_exact_match: bool,
     ) -> UserResult<Option<String>> {
         let read = self.retry_etcd_request(async |client| {
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
@@ -192,7 +192,7 @@ impl User {
         for (key, was) in &target.keys {
             let is = keys.get(key);
             let is_same =
-                is == Some(was) || !exactly && is.is_some_and(|is| is.modified > target.revision);
+                is == Some(was) || !require_exact_match && is.is_some_and(|is| is.modified > target.revision);
             if !is_same {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
@@ -201,7 +201,7 @@ impl User {
                 )));
             }
         }
-        if let Some(key) = keys.keys().find(|key| exactly && !target.keys.contains_key(*key)) {
+        if let Some(key) = keys.keys().find(|key| require_exact_match && !target.keys.contains_key(*key)) {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
                 "key {key} still exists after the restore, although it was created after the \

@@ -33,8 +33,8 @@ impl User {
         self.world.clock().elapsed()
     }
 
-    pub(crate) async fn sleep_for(&self, time: Duration) {
-        tokio::time::sleep(time).await;
+    pub(crate) async fn sleep_for(&self, duration: Duration) {
+        tokio::time::sleep(duration).await;
     }
 
     /// Injects a fault. For a fault that targets a member, the caller supplies the `victim`.

@@ -40,22 +40,22 @@ fn resource_type(object: &UserObject) -> GroupVersionKindPlural {
 }
 
 impl User {
-    pub(crate) async fn create_user_object(&self, own: Option<UserObject>) -> WorldResult {
-        let Some(own) = own else { return Ok(()) };
-        let doing = format!("create the {own}");
+    pub(crate) async fn create_user_object(&self, user_object: Option<UserObject>) -> WorldResult {
+        let Some(user_object) = user_object else { return Ok(()) };
+        let doing = format!("create the {user_object}");
         let object: DynamicObject =
-            serde_json::from_value(user_object_manifest(&own)).context(&doing)?;
-        let api = self.namespaced_dynamic_api(resource_type(&own));
+            serde_json::from_value(user_object_manifest(&user_object)).context(&doing)?;
+        let api = self.namespaced_dynamic_api(resource_type(&user_object));
         let created = api.create(&PostParams::default(), &object).await;
         let object = serde_json::to_value(created.context(&doing)?).context(&doing)?;
-        self.user_objects.lock().push(UserObjectAsCreated { own, object });
+        self.user_objects.lock().push(UserObjectAsCreated { own: user_object, object });
         Ok(())
     }
 
-    pub(crate) async fn delete_user_object(&self, own: Option<UserObject>) -> WorldResult {
-        let Some(own) = own else { return Ok(()) };
-        self.user_objects.lock().retain(|created| created.own != own);
-        self.delete_by_type_and_name(resource_type(&own), &own.name, &format!("delete the {own}"))
+    pub(crate) async fn delete_user_object(&self, user_object: Option<UserObject>) -> WorldResult {
+        let Some(user_object) = user_object else { return Ok(()) };
+        self.user_objects.lock().retain(|created| created.own != user_object);
+        self.delete_by_type_and_name(resource_type(&user_object), &user_object.name, &format!("delete the {user_object}"))
             .await
     }
 
@@ -75,10 +75,10 @@ impl User {
     }
 }
 
-fn user_object_manifest(own: &UserObject) -> Value {
+fn user_object_manifest(user_object: &UserObject) -> Value {
     use UserObjectKind::*;
     let labels = json!({"app": "something-else"});
-    let (version, field, content) = match own.kind {
+    let (version, field, content) = match user_object.kind {
         ConfigMap => ("v1", "data", json!({"app.conf": "mine"})),
         Service => ("v1", "spec", json!({"selector": labels, "ports": [{"port": 80}]})),
         PodDisruptionBudget => {
@@ -91,7 +91,7 @@ fn user_object_manifest(own: &UserObject) -> Value {
         }
     };
     let mut object = json!({
-        "apiVersion": version, "kind": own.kind.to_string(), "metadata": {"name": own.name},
+        "apiVersion": version, "kind": user_object.kind.to_string(), "metadata": {"name": user_object.name},
     });
     object[field] = content;
     object

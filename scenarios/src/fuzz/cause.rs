@@ -153,17 +153,17 @@ impl FailureContext {
     }
 }
 
-/// Finds the planner rule that made the operator send the request `text`, by matching the kind of request to the rule's
+/// Finds the planner rule that made the operator send the request `request_text`, by matching the kind of request to the rule's
 /// action. Ignores other rules that ran at the same time: they vary by seed, and would make one bug look like several.
-fn attribute_call_to_rule(text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
+fn attribute_call_to_rule(request_text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
-    let words: Vec<&str> = text.split(' ').collect();
+    let words: Vec<&str> = request_text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
     let plan = snapshot.plans.plans_causing(&request).pop();
     AttributedDestructiveCall {
         seen_at: snapshot.at,
-        text: text.to_owned(),
+        text: request_text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
         rule: plan.and_then(|plan| plan.rule.clone()),
     }

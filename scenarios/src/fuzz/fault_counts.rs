@@ -92,21 +92,21 @@ impl<'a> FaultInjectionTracker<'a> {
         }
     }
 
-    /// Finds `action` among the instructions yet to run, and marks it and all earlier ones as executed by time `at`.
-    fn advance_to_action(&mut self, action: &str, at: Duration) {
+    /// Finds `action` among the instructions yet to run, and marks it and all earlier ones as executed by time `executed_at`.
+    fn advance_to_action(&mut self, action: &str, executed_at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
         let found = ahead.position(|(_, line)| {
             matches!(line, Instruction::Do(Action::User(it)) if it.to_string() == action)
         });
         if let Some(offset) = found {
-            self.executed_by.resize(done + offset + 1, at);
+            self.executed_by.resize(done + offset + 1, executed_at);
         }
     }
 
-    /// Counts a finished run's injected and missed faults. `situations` says how often each operator kill fired.
-    pub(super) fn count_faults(mut self, situations: &BTreeMap<String, u64>) -> FaultCounts {
-        let (mut landings, mut kills) = (FaultCounts::default(), situations.clone());
+    /// Counts a finished run's injected and missed faults. `situation_counts` says how often each operator kill fired.
+    pub(super) fn count_faults(mut self, situation_counts: &BTreeMap<String, u64>) -> FaultCounts {
+        let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
             if self.take_matching_injection(scheduled, step)
@@ -129,11 +129,11 @@ impl<'a> FaultInjectionTracker<'a> {
         found.map(|index| self.injected.remove(index)).is_some()
     }
 
-    /// Whether the fault at instruction index `line` should have been injected before the run ended.
-    fn was_due(&self, scheduled: &ScheduledFault, line: usize) -> bool {
-        let Some(scheduled_by) = self.executed_by.get(line) else { return false };
+    /// Whether the fault at instruction index `fault_index` should have been injected before the run ended.
+    fn was_due(&self, scheduled: &ScheduledFault, fault_index: usize) -> bool {
+        let Some(scheduled_by) = self.executed_by.get(fault_index) else { return false };
         let ran_to_its_end = self.executed_by.len() == self.lines.len();
-        let mut later = self.lines[line..self.executed_by.len()].iter();
+        let mut later = self.lines[fault_index..self.executed_by.len()].iter();
         let is_cancelled = later.any(|(_, line)| matches!(line, Instruction::Do(Action::Heal)));
         let is_overdue = match scheduled.trigger {
             _ if scheduled.fault.trigger_call().is_some() => false,

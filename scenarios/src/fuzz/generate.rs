@@ -120,7 +120,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     maybe_add_neighbours(scenario, seed)
 }
 
-fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, fills: bool) -> Cluster {
+fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database: bool) -> Cluster {
     let mut random = seed.stream("cluster");
     let size = *[1, 1, 3, 3, 3, 5].choose(&mut random).unwrap_or(&3);
     let is_new = random.random_bool(0.3) || theme.is_recent;
@@ -131,7 +131,7 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, fills: bool) -> Cl
         volumes: theme.volumes,
         tls: theme.tls.unwrap_or_else(|| random.random_bool(TLS_PROBABILITY)),
         quota_follows: (theme.quota_follows)
-            .unwrap_or_else(|| random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !fills),
+            .unwrap_or_else(|| random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !prefills_database),
     }
 }
 
@@ -166,11 +166,11 @@ fn generate_steps(
 }
 
 /// Picks a random Kubernetes setup (volume topology, admission add-ons) for `seed`; usually the default. If
-/// `shares_volumes` is true, every node can mount every volume.
-pub(super) fn random_kubernetes_setup(seed: Seed, shares_volumes: bool) -> KubernetesSetup {
+/// `needs_shared_volumes` is true, every node can mount every volume.
+pub(super) fn random_kubernetes_setup(seed: Seed, needs_shared_volumes: bool) -> KubernetesSetup {
     let mut random = seed.stream("surroundings");
     let volumes = match random.random_range(0..10) {
-        _ if shares_volumes => VolumeTopology::Everywhere,
+        _ if needs_shared_volumes => VolumeTopology::Everywhere,
         0 => VolumeTopology::Node,
         1 => VolumeTopology::Zone,
         _ => VolumeTopology::Everywhere,

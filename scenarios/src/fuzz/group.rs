@@ -50,8 +50,8 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
 }
 
 /// Sort key for choosing which failure represents a group: shrunk or previously saved first, then the shortest.
-fn example_sort_key(found: &FuzzFailure) -> (bool, usize, u64) {
-    (!found.is_saved && found.tried == 0, found.lines, found.attempt.seed)
+fn example_sort_key(failure: &FuzzFailure) -> (bool, usize, u64) {
+    (!failure.is_saved && failure.tried == 0, failure.lines, failure.attempt.seed)
 }
 
 #[cfg(test)]

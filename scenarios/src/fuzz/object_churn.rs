@@ -19,19 +19,19 @@ const COMPARED_RESOURCE_KINDS: [&str; 6] = [
 
 type ChurnCounts = BTreeMap<String, CreateDeleteCounts>;
 
-/// Describes each object that was created or deleted more often in `now` than in the fault-free run `baseline`.
+/// Describes each object that was created or deleted more often in `observed` than in the fault-free run `baseline`.
 ///
 /// An object is reported only if the total for its Kubernetes kind rose too. Otherwise the same work may just have
 /// happened to a different object, for example because another member was the leader.
 #[must_use]
 pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
-    now: &BTreeMap<String, CreateDeleteCounts>,
+    observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, now) = (normalize_object_counts(baseline), normalize_object_counts(now));
-    let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&now));
+    let (baseline, observed) = (normalize_object_counts(baseline), normalize_object_counts(observed));
+    let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
     let mut more = Vec::new();
-    for (object, churn) in now {
+    for (object, churn) in observed {
         let usual = baseline.get(&object).copied().unwrap_or_default();
         let kind = kind_of(&object);
         let all = in_all.get(kind).copied().unwrap_or_default();
@@ -65,12 +65,12 @@ fn kind_of(object: &str) -> &str {
     object.split(' ').next().unwrap_or_default()
 }
 
-/// Groups the objects by `name(object)` and sums each group's counts. Skips objects for which `name` returns `None`.
-fn sum_by_key(churn: &ChurnCounts, name: impl Fn(&str) -> Option<String>) -> ChurnCounts {
+/// Groups the objects by `name(object)` and sums each group's counts. Skips objects for which `group_key` returns `None`.
+fn sum_by_key(churn: &ChurnCounts, group_key: impl Fn(&str) -> Option<String>) -> ChurnCounts {
     let mut sums = ChurnCounts::new();
     for (object, churn) in churn {
-        if let Some(name) = name(object) {
-            let sum = sums.entry(name).or_default();
+        if let Some(key) = group_key(object) {
+            let sum = sums.entry(key).or_default();
             sum.created += churn.created;
             sum.deleted += churn.deleted;
         }

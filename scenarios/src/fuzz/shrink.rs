@@ -24,14 +24,14 @@ pub struct ShrinkResult {
     pub tried: u32,
 }
 
-/// Searches for a smaller version of `scenario` that still fails. `fails` runs a candidate and returns whether it fails
-/// in the same way as the original. At most `budget` candidates are run.
+/// Searches for a smaller version of `scenario` that still fails. `still_fails` runs a candidate and returns whether it fails
+/// in the same way as the original. At most `max_runs` candidates are run.
 pub fn shrink(
     scenario: &Scenario,
-    budget: u32,
-    fails: &mut dyn FnMut(&Scenario) -> bool,
+    max_runs: u32,
+    still_fails: &mut dyn FnMut(&Scenario) -> bool,
 ) -> ShrinkResult {
-    let mut shrinker = Shrinker { best: scenario.clone(), tried: 0, budget, fails };
+    let mut shrinker = Shrinker { best: scenario.clone(), tried: 0, budget: max_runs, fails: still_fails };
     shrinker.try_large_reductions();
     loop {
         let before = shrinker.best.clone();
@@ -39,7 +39,7 @@ pub fn shrink(
         shrinker.remove_instructions();
         shrinker.simplify_instructions();
         shrinker.simplify_setup();
-        if shrinker.best == before || shrinker.tried >= budget {
+        if shrinker.best == before || shrinker.tried >= max_runs {
             return ShrinkResult { scenario: shrinker.best, tried: shrinker.tried };
         }
     }

@@ -45,17 +45,17 @@ const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 /// Milliseconds allowed for a restore test to pass. CrashLoopBackOff can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
-/// Picks a random step that satisfies `fits` and has a `heal everything` instruction, which ends the step's faults. The
+/// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's faults. The
 /// first and last steps are never picked. Returns the step and the index of that instruction.
 fn pick_step_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
-    fits: impl Fn(&Step) -> bool,
+    is_eligible: impl Fn(&Step) -> bool,
 ) -> Option<(&'a mut Step, usize)> {
     let [_, changes @ .., _] = steps else { return None };
     let fitting = changes.iter_mut().filter_map(|step| {
         let healed = first_heal_index(step)?;
-        fits(step).then_some((step, healed))
+        is_eligible(step).then_some((step, healed))
     });
     let mut fitting: Vec<_> = fitting.collect();
     let chosen = (!fitting.is_empty()).then(|| random.random_range(0..fitting.len()))?;
@@ -179,12 +179,12 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_args([SlotValue::Number(2)]));
 }
 
-/// Makes the step expect `count` members in the second cluster, right after `heal everything`. The operator is then
+/// Makes the step expect `member_count` members in the second cluster, right after `heal everything`. The operator is then
 /// done with that cluster before any expectation that needs it to be idle. Returns the index of `heal everything`.
-fn expect_second_cluster(step: &mut Step, count: u32) -> Option<usize> {
+fn expect_second_cluster(step: &mut Step, member_count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;
-    let expected = Instruction::Expect(Expectation::Beside { count, within });
+    let expected = Instruction::Expect(Expectation::Beside { count: member_count, within });
     step.instructions.insert(healed + 1, expected);
     Some(healed)
 }

@@ -40,13 +40,13 @@ impl CampaignStats {
         Self { targets, ..Self::default() }
     }
 
-    pub fn add_run(&mut self, attempt: &FuzzRunResult) {
+    pub fn add_run(&mut self, run: &FuzzRunResult) {
         self.runs += 1;
-        self.failed += u64::from(!attempt.passed());
-        self.world_ms += attempt.world_ms;
-        add_counts(&mut self.situations, &attempt.situations);
-        self.coverage.add(&attempt.coverage);
-        self.landings += attempt.landings;
+        self.failed += u64::from(!run.passed());
+        self.world_ms += run.world_ms;
+        add_counts(&mut self.situations, &run.situations);
+        self.coverage.add(&run.coverage);
+        self.landings += run.landings;
     }
 
     pub(crate) fn add_shard(&mut self, shard: &Self) {
@@ -64,11 +64,11 @@ impl CampaignStats {
         self.failed.saturating_sub(self.known)
     }
 
-    /// Returns the combinations of fault and cluster state (or operator call) tested fewer than `times` times.
+    /// Returns the combinations of fault and cluster state (or operator call) tested fewer than `min_hits` times.
     #[must_use]
-    pub fn undercovered_targets(&self, times: u64) -> Vec<&str> {
+    pub fn undercovered_targets(&self, min_hits: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
-        let missing = self.targets.iter().filter(|it| met(it) < times);
+        let missing = self.targets.iter().filter(|it| met(it) < min_hits);
         missing.map(String::as_str).collect()
     }
 
@@ -83,38 +83,38 @@ impl CampaignStats {
     }
 
     /// Returns the number of runs per minute of CPU time. Until a worker has reported its CPU time, that time is
-    /// estimated as the wall-clock time `wall` multiplied by the number of workers `jobs`.
+    /// estimated as the wall-clock time `elapsed` multiplied by the number of workers `jobs`.
     #[must_use]
-    pub fn runs_per_cpu_minute(&self, wall: Duration, jobs: u32) -> f64 {
-        let cpu = if self.cpu_ms == 0 { wall * jobs } else { Duration::from_millis(self.cpu_ms) };
+    pub fn runs_per_cpu_minute(&self, elapsed: Duration, jobs: u32) -> f64 {
+        let cpu = if self.cpu_ms == 0 { elapsed * jobs } else { Duration::from_millis(self.cpu_ms) };
         let minutes = cpu.as_secs_f64() / 60.0;
         self.runs as f64 / minutes.max(f64::EPSILON)
     }
 
     /// Formats a progress line with the run count, throughput and estimated remaining time. The estimate assumes that
-    /// the fuzzing campaign ends after `total` runs or after `time`, whichever comes first.
+    /// the fuzzing campaign ends after `max_runs` runs or after `time_limit`, whichever comes first.
     #[must_use]
     pub fn progress_line(
         &self,
-        total: Option<u64>,
-        time: Option<Duration>,
-        wall: Duration,
+        max_runs: Option<u64>,
+        time_limit: Option<Duration>,
+        elapsed: Duration,
         jobs: u32,
     ) -> String {
-        let for_all = total.map(|total| {
-            let left = total.saturating_sub(self.runs);
-            wall.mul_f64(left as f64 / self.runs.max(1) as f64)
+        let for_all = max_runs.map(|max_runs| {
+            let left = max_runs.saturating_sub(self.runs);
+            elapsed.mul_f64(left as f64 / self.runs.max(1) as f64)
         });
-        let left = for_all.into_iter().chain(time.map(|time| time.saturating_sub(wall))).min();
+        let left = for_all.into_iter().chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed))).min();
         let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
         format!(
             "{}{} runs, {} failed, {reached} of {} fault and state pairs tested, {:.0} runs per \
              core-minute, {} to go",
             self.runs,
-            total.map_or(String::new(), |total| format!(" of {total}")),
+            max_runs.map_or(String::new(), |max_runs| format!(" of {max_runs}")),
             self.unexpected_failure_count(),
             self.coverage_target_count(),
-            self.runs_per_cpu_minute(wall, jobs),
+            self.runs_per_cpu_minute(elapsed, jobs),
             format_duration(left.unwrap_or_default().as_secs()),
         )
     }

@@ -44,7 +44,7 @@ pub fn shrink_with_limits(
     scenario: &Scenario,
     failed: &FuzzRunResult,
     limits: &ShrinkLimits,
-    arguments: &[String],
+    worker_args: &[String],
     on_progress: &mut dyn FnMut(u32, &Scenario),
 ) -> io::Result<SmallestFailure> {
     let until = real_monotonic_time() + limits.time;
@@ -56,7 +56,7 @@ pub fn shrink_with_limits(
         if is_over() || tried >= limits.tries || spawn_error.is_some() {
             return false;
         }
-        let running = worker.take().map_or_else(|| Worker::spawn(arguments), Ok);
+        let running = worker.take().map_or_else(|| Worker::spawn(worker_args), Ok);
         let mut running = match running {
             Ok(running) => running,
             Err(error) => {

@@ -24,19 +24,19 @@ pub struct ScenarioPosition {
 }
 
 impl ScenarioPosition {
-    /// Converts the run time `at` to a position, given the start time of each step.
-    pub(super) fn from_run_time(at: Duration, steps: &[Duration]) -> Option<Self> {
-        let step = steps.iter().rposition(|began| *began <= at)?;
-        Some(Self { step, after_s: (at - steps[step]).as_secs() })
+    /// Converts the run time `elapsed` to a position, given the start time of each step.
+    pub(super) fn from_run_time(elapsed: Duration, step_start_times: &[Duration]) -> Option<Self> {
+        let step = step_start_times.iter().rposition(|began| *began <= elapsed)?;
+        Some(Self { step, after_s: (elapsed - step_start_times[step]).as_secs() })
     }
 }
 
 /// Returns shortened copies of `scenario`, shortest first. Each is cut at a different wait or expectation in the step
-/// that violated an invariant. A final wait keeps the copy running until just after the violation's position, `at`.
-pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> Vec<Scenario> {
-    let mut left = Duration::from_secs(at.after_s) + POST_VIOLATION_PERIOD;
+/// that violated an invariant. A final wait keeps the copy running until just after the violation's position, `violation`.
+pub(super) fn truncated_scenarios(scenario: &Scenario, violation: ScenarioPosition) -> Vec<Scenario> {
+    let mut left = Duration::from_secs(violation.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();
-    let lines = scenario.steps.get(at.step).into_iter().flat_map(|step| &step.instructions);
+    let lines = scenario.steps.get(violation.step).into_iter().flat_map(|step| &step.instructions);
     for (index, line) in lines.enumerate() {
         let waited = match line {
             Instruction::Do(Action::Wait(span)) => span.duration(),
@@ -44,9 +44,9 @@ pub(super) fn truncated_scenarios(scenario: &Scenario, at: ScenarioPosition) -> 
             Instruction::Do(_) => continue,
         };
         let Some(rest) = Span::from_millis(left.as_secs() * 1000) else { break };
-        let mut steps = scenario.steps[..=at.step].to_vec();
-        steps[at.step].instructions.truncate(index);
-        steps[at.step].instructions.push(Instruction::Do(Action::Wait(rest)));
+        let mut steps = scenario.steps[..=violation.step].to_vec();
+        steps[violation.step].instructions.truncate(index);
+        steps[violation.step].instructions.push(Instruction::Do(Action::Wait(rest)));
         endings.push(Scenario { steps, finally: Vec::new(), ..scenario.clone() });
         left = left.saturating_sub(waited);
     }

@@ -100,12 +100,12 @@ impl WorkerPool {
     }
 }
 
-fn crash_result(task: &WorkerTask, why: &str) -> TaskResult {
+fn crash_result(task: &WorkerTask, reason: &str) -> TaskResult {
     let attempt = FuzzRunResult {
         seed: task.seed,
-        symptom: FailureSymptom { verdict: Verdict::Crash.to_string(), what: why.to_owned() },
-        reason: Some(why.to_owned()),
-        cause: FailureCause::from_message(Verdict::Crash, why),
+        symptom: FailureSymptom { verdict: Verdict::Crash.to_string(), what: reason.to_owned() },
+        reason: Some(reason.to_owned()),
+        cause: FailureCause::from_message(Verdict::Crash, reason),
         lost: true,
         ..FuzzRunResult::default()
     };

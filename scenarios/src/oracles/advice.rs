@@ -36,13 +36,13 @@ pub(crate) fn recommended_commands(
     })
 }
 
-/// Whether a status condition advises restoring from the database of member ID `member` on the PVC of `pod`.
+/// Whether a status condition advises restoring from the database of member ID `member_id` on the PVC of `pod`.
 pub(crate) fn recommends_database_restore(
     resource: &ObservedCluster,
     pod: &str,
-    member: u64,
+    member_id: u64,
 ) -> bool {
-    let source = format!("-{pod}}}}}, file: {member:016x}/member/snap/db}}");
+    let source = format!("-{pod}}}}}, file: {member_id:016x}/member/snap/db}}");
     resource.conditions.iter().any(|it| it.message.contains(&source))
 }
 

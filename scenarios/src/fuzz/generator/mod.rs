@@ -125,10 +125,10 @@ impl ScenarioGenerator {
     }
 
     /// Appends a user action to `instructions` and applies it to the tracked state.
-    fn push_action(&mut self, instructions: &mut Vec<Instruction>, next: Instruction) {
+    fn push_action(&mut self, instructions: &mut Vec<Instruction>, action: Instruction) {
         // Callers pass only valid actions; an invalid one would make the scenario fail to parse.
-        let _ = self.state.apply_instruction(&next);
-        instructions.push(next);
+        let _ = self.state.apply_instruction(&action);
+        instructions.push(action);
     }
 
     pub(super) fn creation_step(&mut self) -> Step {
@@ -144,7 +144,7 @@ impl ScenarioGenerator {
     }
 
     /// Generates a step that scales or edits the cluster under faults, heals them, and expects convergence.
-    pub fn random_change_step(&mut self, number: u32) -> Step {
+    pub fn random_change_step(&mut self, step_number: u32) -> Step {
         let before = self.desired_size();
         let mut edits = Vec::new();
         let what = self.random.random_range(0..10);
@@ -173,7 +173,7 @@ impl ScenarioGenerator {
         self.resizes = ResizeDirection::default();
         instructions.extend(edits);
         self.push_convergence_checks(&mut instructions, true);
-        Step { title: format!("change {number}"), instructions }
+        Step { title: format!("change {step_number}"), instructions }
     }
 
     pub(super) fn can_restore_in_place(&self) -> bool {
@@ -240,18 +240,18 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Picks up to `count` random faults, each delayed by at most `within`. `may_target_members` allows faults that hit
+    /// Picks up to `count` random faults, each delayed by at most `max_delay`. `may_target_members` allows faults that hit
     /// a member. `may_lose_data` allows at most one fault that destroys data.
     fn pick_random_faults(
         &mut self,
         count: usize,
-        within: Duration,
+        max_delay: Duration,
         may_target_members: bool,
         mut may_lose_data: bool,
     ) -> Vec<Instruction> {
         let mut faults = Vec::new();
         for _ in 0..count * 8 {
-            let Some(scheduled) = self.swarm.draw_scheduled_fault(within) else { break };
+            let Some(scheduled) = self.swarm.draw_scheduled_fault(max_delay) else { break };
             if scheduled.fault.target().is_some() && !may_target_members
                 || !self.is_node_loss_survivable(&scheduled.fault)
             {
@@ -306,8 +306,8 @@ impl ScenarioGenerator {
     }
 }
 
-fn expect_eventually(make: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
-    Span::from_millis(CONVERGE_TIMEOUT_MS).map(make).map(Instruction::Expect)
+fn expect_eventually(expectation_with_timeout: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
+    Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation_with_timeout).map(Instruction::Expect)
 }
 
 fn expect_condition(kind: Condition) -> Option<Instruction> {

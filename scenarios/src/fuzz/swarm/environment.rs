@@ -29,9 +29,9 @@ pub(crate) fn random_environment(seed: Seed) -> Environment {
     }
 }
 
-/// Returns `None` for half of the seeds, else a random one of `values`. `dimension` names the random stream to use.
-fn choose_or_none<T: Copy>(seed: Seed, dimension: &str, values: &[T]) -> Option<T> {
-    let mut random = seed.stream(dimension);
+/// Returns `None` for half of the seeds, else a random one of `values`. `stream_label` names the random stream to use.
+fn choose_or_none<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
+    let mut random = seed.stream(stream_label);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
 

@@ -71,9 +71,9 @@ impl FaultGenerator {
         self.random.random_bool(probability)
     }
 
-    /// Picks a random fault and its trigger. The trigger is either a delay of at most `within`, or the cluster reaching
+    /// Picks a random fault and its trigger. The trigger is either a delay of at most `max_delay`, or the cluster reaching
     /// a randomly chosen state. Returns `None` if no fault kind is enabled.
-    pub fn draw_scheduled_fault(&mut self, within: Duration) -> Option<ScheduledFault> {
+    pub fn draw_scheduled_fault(&mut self, max_delay: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.draw_target();
         let lasts =
@@ -88,7 +88,7 @@ impl FaultGenerator {
             let (_, situation) = *AwaitedClusterState::ALL.choose(&mut self.random)?;
             FaultTrigger::When(situation)
         } else {
-            FaultTrigger::In(draw_log_uniform(&mut self.random, Duration::from_millis(1), within)?)
+            FaultTrigger::In(draw_log_uniform(&mut self.random, Duration::from_millis(1), max_delay)?)
         };
         Some(ScheduledFault { trigger, fault })
     }

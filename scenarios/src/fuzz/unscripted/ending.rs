@@ -82,8 +82,8 @@ impl UnscriptedGenerator {
         }
     }
 
-    fn push_oracle_expectation(&mut self, oracle: Oracle, timeout: u64) {
-        let within = span_from_secs(timeout + 120 * (self.slowdown - 1));
+    fn push_oracle_expectation(&mut self, oracle: Oracle, timeout_secs: u64) {
+        let within = span_from_secs(timeout_secs + 120 * (self.slowdown - 1));
         self.push_if_valid(Instruction::Expect(Expectation::Oracle { oracle, within }));
     }
 }

@@ -133,8 +133,8 @@ impl UnscriptedGenerator {
         }
     }
 
-    fn build_step(&mut self, title: &str, write: fn(&mut Self)) -> Step {
-        write(self);
+    fn build_step(&mut self, title: &str, push_instructions: fn(&mut Self)) -> Step {
+        push_instructions(self);
         Step { title: title.to_owned(), instructions: std::mem::take(&mut self.lines) }
     }
 

@@ -96,17 +96,17 @@ impl UnscriptedGenerator {
     /// Returns `(operation, weight)` for spec edits and for one or two other operations that the current spec allows.
     fn choose_few_operations(
         &mut self,
-        mut all: Vec<(RandomOperationKind, f64, u32)>,
+        mut candidates: Vec<(RandomOperationKind, f64, u32)>,
     ) -> Vec<(RandomOperationKind, u32)> {
         use RandomOperationKind::*;
-        all.retain(|(operation, ..)| match operation {
+        candidates.retain(|(operation, ..)| match operation {
             Edit | EditAndUndo | Mistake | ChangeReaction | RepeatAdvice => false,
             Annotate(_, row) => self.spec_has_paths(&row.needs),
             Other(_, needs) => self.spec_has_paths(needs),
             Fault | LoseData | Damage | Recreate => true,
         });
         let count = self.random.random_range(1..=2);
-        let chosen = choose_weighted_subset(&mut self.random, all, count, |(_, odds, _)| *odds);
+        let chosen = choose_weighted_subset(&mut self.random, candidates, count, |(_, odds, _)| *odds);
         let weighted = chosen.into_iter().map(|(operation, ..)| (operation, 2));
         weighted.chain([(Edit, 3)]).collect()
     }
@@ -164,20 +164,20 @@ impl UnscriptedGenerator {
         self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
     }
 
-    /// Sets the annotation `key` to a random valid value from `row`, or may remove it if it is already set.
-    fn push_annotation_change(&mut self, key: &'static str, row: &AnnotationEntry) -> bool {
+    /// Sets the annotation `key` to a random valid value from `entry`, or may remove it if it is already set.
+    fn push_annotation_change(&mut self, key: &'static str, entry: &AnnotationEntry) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
-        let value = row.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&row.needs));
+        let value = entry.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&entry.needs));
         let Some(value) = value else { return false };
         let mut values = vec![SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone())];
-        if row.pod {
+        if entry.pod {
             let pods = self.state.size.unwrap_or(0).max(1);
             values.push(SlotValue::Number(self.random.random_range(0..pods)));
             return self.push_if_valid(generic::ANNOTATE_POD.with_args(values));
         }
-        if row.needs.iter().any(|path| path == "backup.store") {
+        if entry.needs.iter().any(|path| path == "backup.store") {
             self.maybe_corrupt_backup();
         }
         self.annotations.insert(key);
