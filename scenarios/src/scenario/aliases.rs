@@ -2,8 +2,10 @@
 
 use chaos::faults::all_definitions;
 
-/// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`. Both patterns have
-/// the same placeholders in the same order. This table has no entries for fault lines.
+/// Older wordings of scenario lines that are still accepted, as `(current pattern, older pattern)`.
+///
+/// Both patterns must have the same placeholders in the same order. Faults are not listed here, because each fault
+/// definition has its own `older_words`.
 static ALIASES: &[(&str, &str)] = &[
     // Heading
     ("inject the bug <name>", "an operator with the bug <name>"),
@@ -97,7 +99,8 @@ pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
     ALIASES.iter().copied().chain(faults)
 }
 
-/// Rewrites a scenario line into the older syntax that the parser still accepts. Returns `None` if there is none.
+/// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns
+/// `None` if the line has no older wording.
 pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
     let matches = aliases()
         .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));
@@ -105,8 +108,10 @@ pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
     matches.max().map(|(_, text)| text)
 }
 
-/// Rewrites `sentence`, which follows the pattern `form`, in the wording of the pattern `alias`. The values of the
-/// placeholders are kept. Returns `None` if `sentence` does not match `form`.
+/// Rewrites `sentence` in the wording of `alias`, keeping its arguments. For example, `add 2 external members` becomes
+/// `add 2 members elsewhere`.
+///
+/// Returns `None` if `sentence` does not match `form`.
 fn rewrite_as_alias(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
     let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
     let mut pairs = literals(form).zip(literals(alias));

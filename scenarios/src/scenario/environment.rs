@@ -6,8 +6,8 @@ use super::Span;
 
 const DEFAULT_NODE_COUNT: u32 = 3;
 
-/// The infrastructure described in the scenario header. The default is a fast, quiet three-node cluster with one
-/// operator.
+/// The infrastructure that a scenario runs on. The default has three worker nodes, one operator replica, and no added
+/// delays or clock skew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Environment {
     /// The factor by which controllers, the scheduler and the kubelets react more slowly.

@@ -1,4 +1,4 @@
-//! Validates fault targets while a scenario is parsed. A target that might exist at run time is accepted.
+//! Checks at parse time that each fault targets members or zones that can exist. If in doubt, it accepts the fault.
 
 use chaos::{
     faults::ScheduledFault,
@@ -15,7 +15,8 @@ use super::{
 
 /// Rejects faults whose target cannot exist at that line of the scenario, such as member 5 of a three-member cluster.
 pub(super) struct FaultTargetValidator {
-    /// The most member pods that can exist at this line. `None` once an action or fault may have added more.
+    /// An upper bound on the number of member pods, given the scenario lines checked so far. `None` if no bound is
+    /// known, because an action or fault may have added pods.
     pub(super) pods: Option<u32>,
     pub(super) has_zones: bool,
 }
@@ -68,7 +69,7 @@ impl FaultTargetValidator {
     }
 }
 
-/// Returns an error message if a scenario line that injects a fault names a pod that is not in `cluster`.
+/// Returns an error message if `words` name a pod of another cluster, such as `other-0` when `cluster` is `demo`.
 pub(super) fn describe_pod_of_other_cluster(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;

@@ -4,7 +4,8 @@ use chaos::faults::Fault;
 
 use super::slot::SlotValue;
 
-/// Returns a copy of the fault `kind` with its arguments set to `values`. Returns `None` if a value has the wrong type.
+/// Returns a copy of `kind` with the arguments from a scenario line, such as the target and the duration. Returns
+/// `None` if one of `values` has the wrong type.
 pub(super) fn fault_with_arguments(kind: Fault, values: &[SlotValue]) -> Option<Fault> {
     let mut fault = kind;
     let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));

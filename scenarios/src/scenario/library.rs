@@ -45,7 +45,7 @@ pub enum LoadError {
 ///
 /// # Errors
 ///
-/// Fails if one does not parse, which a test prevents.
+/// Fails if a built-in scenario does not parse. A unit test checks that they all do.
 pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
     BUILT_IN_SCENARIOS.iter().map(|(name, _)| find(name)).collect()
 }
@@ -97,9 +97,10 @@ pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
     Err(unknown_scenario_error(argument))
 }
 
-/// Reads a scenario file. Stops one byte past the size limit, so that even an endless file is rejected immediately.
+/// Reads a scenario file. Fails if it is larger than `MAX_SCENARIO_FILE_BYTES`.
 fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
     let mut bytes = Vec::new();
+    // The file may be endless, like `/dev/zero`. One extra byte is enough to show that it exceeds the limit.
     File::open(path)?.take(MAX_SCENARIO_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > MAX_SCENARIO_FILE_BYTES {
         let why = "the file is too large. Split it into several scenarios of at most 1 MiB each";

@@ -13,9 +13,9 @@ pub use crate::compat::scenario_matching::*;
 pub struct SentenceMismatch {
     /// Index of the first word that no pattern accepts, or the word count if the line ends too early.
     pub at: usize,
-    /// Descriptions of what is valid at that position.
+    /// What the parser expected instead of the mismatched word, such as "a duration". One entry per alternative.
     pub expected: Vec<String>,
-    /// The keywords that are valid at that position, for "did you mean" suggestions.
+    /// The keywords that could replace the mismatched word, for "did you mean" suggestions.
     pub literals: Vec<&'static str>,
     /// The parse error, if the word is an invalid value for a placeholder such as `<size>`.
     pub reason: Option<String>,
@@ -132,8 +132,7 @@ fn match_sentence(
     Ok(values)
 }
 
-/// Builds the error for an invalid value of the placeholder `slot`, pointing at `words[at]`. For a two-word target
-/// whose first word is valid, such as `the boss`, the error points at the second word.
+/// Builds the error for a missing or invalid placeholder value that starts at `words[at]`.
 fn invalid_placeholder_error(
     slot: &str,
     words: &[Word],
@@ -141,6 +140,7 @@ fn invalid_placeholder_error(
     reason: Option<String>,
 ) -> SentenceMismatch {
     let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
+    // In a fault target such as `the boss`, only the second word is wrong, so the error points at that word.
     let second = match first.as_deref() {
         _ if !matches!(slot, "member" | "peer") => &[][..],
         Some("the") => &["leader"],

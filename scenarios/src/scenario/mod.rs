@@ -1,8 +1,7 @@
 //! The scenario language: the data model of a scenario file, its parser and its printer.
 //!
-//! The vocabulary is closed: every user action is defined in [`actions`], and every expectation is an [`Expectation`]
-//! variant. Start reading at [`parse`](mod@parse), which uses [`matching`] to match each line against the sentence
-//! patterns.
+//! A scenario can use only the user actions in [`actions`] and the checks in [`Expectation`]. Start reading at
+//! [`parse`](mod@parse), which uses [`matching`] to find the pattern that each line matches.
 //!
 //! Invariants: a parsed scenario has its actions in a valid order (for example, no scaling before creation). Printing a
 //! scenario and parsing the text yields the same scenario.
@@ -66,8 +65,10 @@ pub struct Scenario {
     pub traffic: Option<Traffic>,
     /// The Kubernetes environment: topology, installed add-ons and existing objects.
     pub surroundings: KubernetesSetup,
-    /// Whether the scenario is `unscripted`, as randomly generated ones are. Its actions may overlap, and impossible
-    /// actions are skipped. The outcome is judged by [`Oracle`] checks, which hold for any sequence of actions.
+    /// Whether the file has the line `unscripted`, which randomly generated scenarios use.
+    ///
+    /// In such a scenario, actions may overlap, and an action that cannot run is skipped. The exact outcome is
+    /// unpredictable, so [`Oracle`] checks test general properties, such as that the cluster recovers.
     pub unscripted: bool,
     pub steps: Vec<Step>,
     /// Expectations that are checked after the last step.
@@ -79,7 +80,8 @@ impl Scenario {
         self.steps.iter().flat_map(|step| &step.instructions)
     }
 
-    /// Whether the scenario writes over 512 MiB of filler data (half of a 1 GiB quota), and so needs a larger quota.
+    /// Whether the scenario needs a larger etcd backend quota than the usual 1 GiB. It does if its `fill the database`
+    /// lines write more than 512 MiB in total.
     pub(crate) fn needs_large_quota(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
             Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
@@ -134,7 +136,7 @@ pub enum Expectation {
     Members { count: u32, within: Span },
     /// The cluster keeps `count` members for the given duration, without any pod or membership change.
     Stays { count: u32, lasting: Span },
-    /// The second EtcdCluster reaches exactly `count` healthy voters.
+    /// The EtcdCluster from the `create a second cluster` line reaches exactly `count` healthy voters.
     Beside { count: u32, within: Span },
     /// The EtcdCluster and all its objects are deleted.
     NothingLeft { within: Span },
@@ -150,15 +152,16 @@ pub enum Expectation {
     BackupNames { text: String, within: Span },
     /// The in-place restore completes. Client traffic then resumes.
     Restored { within: Span },
-    /// The cluster's status shows that continuous backup has stored all writes up to the recorded restore target.
+    /// The status shows that continuous backup has stored all writes made before the `record a restore target` line.
     MomentStored { within: Span },
-    /// Every key saved by `record a restore target` exists, with its saved value or a value that a client wrote later.
+    /// Every key that existed at the `record a restore target` line still exists. Its value is unchanged, or is one
+    /// that a client wrote later.
     MomentReadable,
     /// The status reports one more successful drill (a scheduled test restore of the latest backup).
     Drilled { within: Span },
-    /// Checks the EtcdUser's access: to only its own keys if `admitted` is true, and to no keys if it is false.
+    /// If `admitted` is true, the EtcdUser can access its own keys and no others. If false, it can access no keys.
     Tenant { admitted: bool, within: Span },
-    /// Everything written before the last backup was requested is readable.
+    /// The marker key that was written just before the latest backup still has the same value.
     BackupReadable,
     /// Since the step began, no gap between acknowledged writes has exceeded `longest`.
     NoStall { longest: Span },

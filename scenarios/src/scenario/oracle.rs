@@ -1,4 +1,4 @@
-//! The expectations of unscripted scenarios, which must hold regardless of the user's earlier actions.
+//! The final checks of randomly generated scenarios. They must pass whatever the user did earlier in the run.
 
 use std::fmt;
 
@@ -14,7 +14,8 @@ pub enum Oracle {
     Converges,
     /// A new EtcdBackup completes, if the spec names a store that exists.
     BackupSucceeds,
-    /// Applying this spec patch changes one of the cluster's objects, or a status condition rejects the patch.
+    /// The operator does not ignore this spec patch. It either changes a Kubernetes object of the cluster, or reports
+    /// in a status condition that it rejects the spec.
     EditHasEffect(YamlFlowMapping),
     /// The cluster's Kubernetes objects match those of a new cluster that is created from the same spec.
     SameAsNew,

@@ -251,9 +251,9 @@ impl<'a> ScenarioParser<'a> {
         }
     }
 
-    /// Reports missing sections and empty steps. Does nothing if parsing has already found errors, because a section or
-    /// step may only look missing or empty when one of its lines failed to parse.
+    /// Reports an error if the file has no `cluster` line, no steps, or an empty step.
     fn check_required_sections(&mut self, text: &str) {
+        // A line that failed to parse can make a section look missing or empty. Do not report that as a second error.
         if !self.diagnostics.is_empty() {
             return;
         }
@@ -266,11 +266,12 @@ impl<'a> ScenarioParser<'a> {
         let number = text.lines().count().max(1);
         let last = SourceLine { number, text: text.lines().last().unwrap_or_default() };
         if self.cluster.is_none() {
-            let message = "the file ends without a line `cluster NAME: size SIZE, version VERSION`";
+            let message = "the scenario declares no cluster: add the line `cluster NAME: size \
+                SIZE, version VERSION` before the first step";
             self.add_line_error(&last, message);
         }
         if self.steps.is_empty() {
-            self.add_line_error(&last, "the file ends without a single `step \"TITLE\"`");
+            self.add_line_error(&last, "the scenario has no steps: add a `step \"TITLE\"` line");
         }
     }
 }

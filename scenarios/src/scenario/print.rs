@@ -1,6 +1,6 @@
-//! Prints scenarios in canonical form. Only the leading comment is preserved.
+//! Formats a parsed scenario as the text of a scenario file. All comments are lost except the one at the top.
 //!
-//! Invariants: parsing the output yields the same scenario.
+//! Parsing the printed text always yields the original scenario.
 
 use std::fmt;
 

@@ -27,7 +27,7 @@ pub enum SlotValue {
     /// A name or a title.
     Text(String),
     Member(FaultTarget),
-    /// Which upcoming operator call a fault applies to, such as the `next` or the `2nd`.
+    /// Which occurrence of an API call triggers a fault, such as `2nd` in `kill the operator after its 2nd MemberAdd`.
     Nth(NthOccurrence),
     /// A call that the operator makes to etcd or Kubernetes.
     Call(OperatorCall),
@@ -62,7 +62,8 @@ impl fmt::Display for SlotValue {
     }
 }
 
-/// Returns how many of `words` make up the value of the placeholder `slot`. For example, `60 s` takes two words.
+/// Returns how many words the placeholder `slot` consumes from the start of `words`. For example, a duration consumes
+/// one word for `60s` and two for `60 s`.
 pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
     let is_apart = || match words {
         [number, unit, ..] => {
@@ -97,7 +98,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
         "size" | "ordinal" => parse_number(text, 0, MAX_CLUSTER_SIZE),
         "seed" => {
             let seed = text.parse().map(SlotValue::Seed);
-            seed.map_err(|_| format!("`{text}` is not a number from 0 to {}", u64::MAX))
+            seed.map_err(|_| format!("`{text}` is not a valid seed: use an unsigned 64-bit integer"))
         }
         "rate" | "count" => parse_number(text, 0, 10_000),
         "keys" => parse_number(text, 1, 10_000),
@@ -128,7 +129,7 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
             "false" => Ok(SlotValue::Truth(false)),
             _ => Err(format!("`{text}` is neither `true` nor `false`")),
         },
-        _ => Err(format!("internal error: a sentence pattern has the unknown slot `{slot}`")),
+        _ => Err(format!("internal error: the parser does not know the placeholder `<{slot}>`")),
     }
 }
 
@@ -174,7 +175,8 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         let is_meant = |role: &TargetRole| SlotValue::Member(role.to_strict_target()) == preferred;
         let role = TargetRole::ALL.into_iter().find(is_meant);
         return role.map(|role| SlotValue::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
-            "`or any member` must follow `the leader`, `a follower`, `a learner` or `a majority`"
+            "the fallback `or any member` is valid only after `the leader`, `a follower`, `a \
+             learner` or `a majority`, as in `kill the leader or any member`"
                 .to_owned()
         });
     }
@@ -244,8 +246,8 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
         "mebibytes" => "a number of mebibytes",
         "gibibytes" => "a number of gibibytes",
         "duration" | "delay" => "a duration",
-        "times" => "a number of times",
-        "factor" => "a factor",
+        "times" => "a repeat count such as `3`",
+        "factor" => "a multiplier from 2 to 100",
         "nodes" => "a number of nodes",
         "version" => "a version of etcd",
         "name" => "a name",
@@ -257,10 +259,10 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
             "`the leader`, `a follower`, `a learner`, `member N`, `any member`, `N followers`, `a majority`, `a zone` or `all members`"
         }
         "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
-        "nth" => "a position such as `next`, `2nd` or `3rd`",
+        "nth" => "an occurrence of the API call, such as `next`, `2nd` or `3rd`",
         "call" => "an operator API call such as `MemberAdd`",
-        "fault" => "a fault",
-        "condition" => "a condition",
+        "fault" => "a fault such as `kill the leader`",
+        "condition" => "a status condition such as `ready`",
         "truth" => "`true` or `false`",
         "kind" => "a Kubernetes kind such as `ConfigMap`",
         _ => "a value",

@@ -58,7 +58,7 @@ fn validate_and_track_patch(state: &mut ScenarioState, action: &UserAction) -> R
     Ok(())
 }
 
-/// Copies the size from `spec` into `state`, so that later `expect N members` lines are validated against it.
+/// Records the cluster size from `spec` in `state`. The parser checks later `expect N members` lines against this size.
 fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
     let size = spec["size"].as_u64().and_then(|it| u32::try_from(it).ok());
     if let Some(size) = size.filter(|it| *it <= MAX_CLUSTER_SIZE) {
@@ -68,8 +68,8 @@ fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
 
 pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value>",
-    meaning: "the user annotates the EtcdCluster. VALUE may contain placeholders such as \
-        ${clusterID}",
+    meaning: "the user annotates the EtcdCluster. Placeholders in VALUE are filled in at run \
+        time: for example, ${clusterID} becomes the value of `status.clusterID`",
     act: |user, cluster, it| {
         Box::pin(async move {
             let value = user.expand_placeholders(&cluster.name, it.annotation_value()).await?;
@@ -127,8 +127,10 @@ fn validate_and_track_manifest(
     Ok(())
 }
 
-/// Default fields for the *advice* actions, which run the commands that status conditions recommend. Such a command may
-/// lose data at any time. Only `unscripted` scenarios tolerate that loss, so only they may use these actions.
+/// Default fields for the actions that control whether the user runs the commands recommended in status conditions.
+///
+/// These actions are valid only in `unscripted` scenarios. A recommended command can discard data at any time, and
+/// other scenarios do not tolerate that loss.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
 
@@ -146,9 +148,9 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "from now on, the user runs each command that a status condition recommends, after \
-        this delay. The exception is the command that approves restarts outside a maintenance \
-        window",
+    meaning: "from now on, the user runs the commands that status conditions recommend, each \
+        after this delay. Unlike with `follow all advice`, the user does not approve restarts, so \
+        they wait for a maintenance window",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };

@@ -1,4 +1,4 @@
-//! Actions that pause reconciliation, and that hold, approve or request member restarts.
+//! User actions for maintenance: pausing reconciliation, and controlling when the operator restarts members.
 
 use operator::{api::PAUSED_ANNOTATION, cluster::identity::MAINTENANCE_ANNOTATION};
 use serde_json::json;

@@ -144,7 +144,8 @@ pub static REMOVE_POD_QUOTA: ActionDefinition = ActionDefinition {
 
 pub static CREATE_USER_SERVICE: ActionDefinition = ActionDefinition {
     words: "expose the pods through a custom Service",
-    meaning: "the user creates a Service for external clients and adds its selector label to the pods",
+    meaning: "the user creates a Service that selects pods by a custom label, and adds that label \
+        to `spec.podTemplate`",
     act: |user, cluster, _| Box::pin(user.create_user_service(&cluster.name)),
     ..ACTION_DEFAULTS
 };

@@ -44,15 +44,18 @@ pub struct ActionDefinition {
     pub also: Option<&'static str>,
     /// One-line description, shown by `scenarios language`.
     pub meaning: &'static str,
-    /// Checks at parse time that the action may follow the scenario's earlier lines, and records its effect in the
-    /// state.
+    /// The action's parse-time check. For example, `resume the cluster` is valid only if the cluster is paused.
+    ///
+    /// The function also updates the `ScenarioState`, which is used to check the following lines.
     ///
     /// # Errors
     ///
     /// When the action is invalid at this point. The message says why and how to fix it.
     pub tell: fn(&mut ScenarioState, &UserAction) -> Result<(), String>,
     pub data: DataEffect,
-    /// Whether the action directly edits an object that the operator created. Not every operator creates that object.
+    /// Whether the action directly edits an object that the operator created, such as the StatefulSet.
+    ///
+    /// A third-party operator under test may not create that object. The action is then skipped.
     pub is_manual_edit: bool,
     pub act: for<'a> fn(&'a User, &'a Cluster, &'a UserAction) -> LocalBoxFuture<'a, WorldResult>,
 }
@@ -64,7 +67,8 @@ pub enum DataEffect {
     /// The action may add or remove members, but the cluster keeps its data.
     Moves,
     Begins,
-    /// A deleted cluster is created again from the same manifest, including any backup that the manifest restores.
+    /// A deleted cluster is recreated from the same manifest. If the manifest bootstraps from a backup, it does so
+    /// again.
     BeginsAgain,
     /// A deleted cluster is created again, with its data restored from a backup.
     Returns,
@@ -128,7 +132,7 @@ impl UserAction {
         self.row.words == definition.words
     }
 
-    /// Returns the numeric argument, such as 5 in `scale to 5`. The parser rejects a line that lacks its argument.
+    /// Returns the numeric argument, such as 5 in `scale to 5`, or 0 if the action takes none.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.find_argument(|it| if let SlotValue::Number(it) = it { Some(*it) } else { None })

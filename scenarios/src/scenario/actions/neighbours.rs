@@ -10,15 +10,16 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_JOINING_NEIGHBOUR,
 ];
 
-/// Defaults for actions that create EtcdClusters in another namespace. They are valid before the main cluster exists.
+/// Default fields for the actions that create another tenant's EtcdClusters. These actions do not require the cluster
+/// under test to exist.
 const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |_, _| Ok(()), ..ACTION_DEFAULTS };
 
 pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",
-    meaning: "creates three faulty EtcdClusters in another namespace. The first has an invalid \
-        size and version. The second refers to a backup with the invalid name `?watch=true`. The \
-        third has a maintenance window on 31 June, a date that does not exist",
+    meaning: "creates three invalid EtcdClusters in another namespace: one with a bad size and \
+        version, one with a malformed backup name (`?watch=true`), and one with a maintenance \
+        window on a nonexistent date (31 June)",
     act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };
@@ -48,8 +49,9 @@ pub(crate) static CREATE_HANGING_NEIGHBOURS: ActionDefinition = ActionDefinition
 
 pub(crate) static CREATE_JOINING_NEIGHBOUR: ActionDefinition = ActionDefinition {
     words: "create a neighbour that joins the cluster",
-    meaning: "creates an EtcdCluster in another namespace. That EtcdCluster tries to join the \
-        cluster under test without permission",
+    meaning: "another tenant creates an EtcdCluster in its own namespace, and points \
+        `spec.bootstrap.join` at the cluster under test. This is an unauthorized attempt to add a \
+        member",
     act: |user, cluster, _| Box::pin(user.create_joining_neighbour(cluster)),
     ..NEIGHBOUR_ACTION_DEFAULTS
 };

@@ -22,8 +22,8 @@ fn require_external_tls(state: &ScenarioState) -> Result<(), String> {
 pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition {
     words: "start an external etcd cluster with TLS of size <size>",
     meaning: "the user starts an etcd cluster that the operator does not manage. One CA signs its \
-        server, peer and client certificates. An EtcdCluster that joins later gets a Secret with \
-        that CA's key",
+        server, peer and client certificates. The CA's key is stored in a Secret, so that an \
+        EtcdCluster can join this cluster later",
     tell: |state, it| {
         state.has_external_tls = true;
         (RUN_EXTERNAL_CLUSTER.tell)(state, it)
@@ -36,7 +36,8 @@ pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition 
 pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition {
     words: "protect the external cluster with a password",
     meaning: "the user enables authentication on the external etcd cluster, and clients log in as \
-        `root`. An EtcdCluster that joins later gets a Secret with the password",
+        `root`. The password is stored in a Secret, so that an EtcdCluster can join the external \
+        cluster later",
     tell: |state, _| {
         state.require_no_cluster()?;
         let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
@@ -49,8 +50,8 @@ pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition 
 
 pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
     words: "withhold the key of the external cluster's CA",
-    meaning: "the user removes `peer-ca.key` from the Secret that holds the credentials for \
-         joining the external cluster",
+    meaning: "the user removes `peer-ca.key` from the Secret for joining the external cluster, so \
+        the operator cannot sign peer certificates with that cluster's CA",
     tell: |state, _| require_external_tls(state),
     act: |user, _, _| Box::pin(user.withhold_peer_ca_key()),
     ..ACTION_DEFAULTS
@@ -79,8 +80,9 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
 
 static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
     words: "stop trusting the external cluster's CA",
-    meaning: "clients switch to the EtcdCluster's client certificate, and the user sets \
-         `spec.tls.trustJoinedCAForClients` to false",
+    meaning: "the user sets `spec.tls.trustJoinedCAForClients` to false, so members stop \
+        accepting client certificates from the external cluster's CA. Before that, the test \
+        clients switch to the EtcdCluster's own client certificate",
     tell: |state, _| {
         state.require_cluster()?;
         state.awaits_signer = true;

@@ -39,8 +39,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
-        "the second cluster has this many healthy voting members, and its EtcdCluster status \
-         reports them",
+        "the cluster from the line `create a second cluster of size SIZE` has this many healthy \
+         voting members, and its status lists them",
         |values| {
             build_member_count_expectation(values, |count, within| Expectation::Beside {
                 count,
@@ -95,14 +95,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the EtcdCluster status shows that continuous backup has reached the etcd revision saved \
-         by `record a restore target`",
+        "continuous backup has stored all writes made before the line `record a restore target`, \
+         according to the EtcdCluster status",
         |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
     ),
     expectation_with_args(
         "expect a drill passes within <duration>",
-        "the EtcdCluster status reports a new successful drill (restore test). Set DURATION to at \
-         least the drill interval plus one minute",
+        "the EtcdCluster status reports that another drill (a scheduled test restore of a backup) \
+         has succeeded. DURATION must be at least one minute longer than the time between drills",
         |values| only_duration_argument(values).map(|within| Expectation::Drilled { within }),
     ),
     expectation_with_args(
@@ -112,7 +112,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the EtcdUser has no access within <duration>",
-        "etcd rejects all writes with the deleted EtcdUser's certificate",
+        "after `delete the EtcdUser`, etcd rejects all writes made with that user's certificate",
         |values| parse_etcd_user_access(values, false),
     ),
     expectation_with_args(
@@ -141,8 +141,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the cluster recovers within <duration>",
-        "all members agree on the member list, and the cluster serves a new client. The check is \
-         skipped if all data is lost or the operator rejects a requested restore",
+        "all members agree on the member list, and a new client can write. The check is skipped \
+         if recovery is impossible: all data is lost, or the operator rejected a restore",
         |values| build_oracle_expectation(Oracle::Recovers, values),
     ),
     expectation_with_args(
@@ -153,8 +153,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect a new backup succeeds within <duration>",
-        "a new EtcdBackup completes. The check runs only if the spec names a backup store that \
-         exists in the simulator",
+        "a new EtcdBackup completes. The check is skipped unless `spec.backup.store` names an \
+         existing store",
         |values| build_oracle_expectation(Oracle::BackupSucceeds, values),
     ),
     expectation_with_args(
@@ -170,8 +170,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the same objects as a new cluster within <duration>",
-        "the user creates a second cluster from the first cluster's current spec. Both clusters \
-         must have the same Kubernetes objects",
+        "checks that earlier edits left nothing behind. The user creates a new cluster from the \
+         current spec. The two clusters' Kubernetes objects must match, apart from names and \
+         other identifiers",
         |values| build_oracle_expectation(Oracle::SameAsNew, values),
     ),
     expectation_without_args(
@@ -186,19 +187,20 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect the backed-up data is readable",
-        "`back up the cluster` writes a marker key just before each backup. That key must have \
-         the value written for the latest backup",
+        "the cluster has the data of the latest backup. The check reads back a marker key that \
+         was written just before that backup",
         Expectation::BackupReadable,
     ),
     expectation_without_args(
         "expect the restore target is readable",
-        "every key saved by `record a restore target` exists. Each key has either its saved value \
-         or a value that a client wrote later",
+        "every key that existed at the line `record a restore target` still exists, with the same \
+         value or one that a client wrote later",
         Expectation::MomentReadable,
     ),
     expectation_without_args(
         "expect the user's own objects are untouched",
-        "the objects created by `a KIND named NAME exists` were not modified, adopted or deleted",
+        "nothing has modified, adopted or deleted the user's objects. A scenario creates such \
+         objects with the line `a KIND named NAME exists`",
         Expectation::OwnUntouched,
     ),
     expectation_without_args(

@@ -18,8 +18,8 @@ static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let announced = AwaitedClusterState::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
         places: &[FileSection::Step],
-        meaning: "injects the fault as soon as the cluster is seen in this state. The next line \
-            of the scenario runs without waiting for the fault",
+        meaning: "injects FAULT as soon as the condition after `when` is seen to be true. The \
+            scenario continues in the meantime",
         make: StatementBuilder::When(*situation),
     });
     announced.collect()

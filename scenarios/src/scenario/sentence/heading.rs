@@ -1,4 +1,5 @@
-//! Sentences of the heading, before the first step. They declare the cluster, its client traffic and its environment.
+//! Patterns for the lines before a scenario's first step. These lines declare the cluster, its client traffic and its
+//! environment.
 //!
 //! This module does not check that the sentences are consistent with each other.
 
@@ -48,14 +49,14 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "unscripted",
-        "lets actions overlap in any order, as in randomly generated scenarios. Impossible \
-         actions are skipped. The run fails if the operator rejects a valid spec. It also fails \
-         if writes are lost, unless the user asked to discard them",
+        "marks a scenario whose actions may overlap in any order, such as a randomly generated \
+         one. An action that cannot run is skipped. The operator must still accept every valid \
+         spec, and keep every write that the user did not ask to discard",
         Statement::Unscripted,
     ),
     header_line_without_args(
         "clients connect over TLS",
-        "the cluster and its clients use TLS certificates from the start",
+        "the cluster is created with TLS enabled, and the test clients connect with certificates",
         Statement::Tls,
     ),
     header_line_without_args(
@@ -77,7 +78,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         kubernetes_setup::CONTROL_PLANE_SENTENCE,
-        "adds a tainted control plane node",
+        "adds a control plane node with a NoSchedule taint, so ordinary pods are not scheduled on \
+         it",
         Statement::ControlPlane,
     ),
     header_line_without_args(
@@ -104,8 +106,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "clock skew is up to <duration>",
-        "some node clocks run ahead and some behind. Kubelets use these clocks for the timestamps \
-         in pod status",
+        "each node's clock is ahead of or behind the API server's by at most DURATION. This \
+         shifts the timestamps that kubelets write in pod status",
         |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(

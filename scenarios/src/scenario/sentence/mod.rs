@@ -1,7 +1,7 @@
 //! The grammar of scenario files: each sentence pattern, the sections that allow it, and the statement it produces.
 //!
-//! The tables are in `heading`, `step_actions`, `expectations` and `faults`; their aliases are in `scenario::aliases`.
-//! [`super::matching`] matches input lines against them.
+//! The patterns are defined in the submodules, and their older wordings in `scenario::aliases`. [`super::matching`]
+//! finds the pattern that a line matches.
 
 mod expectations;
 mod faults;
@@ -50,7 +50,7 @@ pub enum Statement {
     /// An admission policy rejects pods without an owner.
     OwnedPodsOnly,
     Environment(EnvironmentSetting),
-    /// The `unscripted` line: actions may overlap, and the run is judged by general checks instead of exact ones.
+    /// The `unscripted` line. It allows actions to overlap in any order, as they do in randomly generated scenarios.
     Unscripted,
     Step(String),
     Finally,
@@ -58,9 +58,10 @@ pub enum Statement {
     Expect(Expectation),
 }
 
-/// A sentence pattern of the scenario language, with its help text and statement builder.
+/// One kind of line in a scenario file, such as `wait <duration>`: its syntax, its help text and what it parses to.
 pub struct Sentence {
-    /// The pattern. `<slot>` stands for a value, `a|b` for either word.
+    /// The syntax of the line, such as `expect <size> members|member`. Angle brackets mark a placeholder for a value,
+    /// and `|` separates alternative words.
     pub form: Cow<'static, str>,
     /// The file sections that allow this sentence.
     pub places: &'static [FileSection],
@@ -78,7 +79,8 @@ pub(super) enum StatementBuilder {
     Action(fn(&[SlotValue]) -> Option<Action>),
     User(&'static actions::ActionDefinition),
     Expectation(fn(&[SlotValue]) -> Option<Expectation>),
-    /// A template for a fault. The scenario line supplies the target, the duration and any other arguments.
+    /// Builds a statement that injects this kind of fault. The scenario line supplies the arguments, such as the target
+    /// and the duration.
     Fault(Fault),
     /// Builds the statement for a `when <situation> : <fault>` line. The fault starts once this situation is observed.
     When(chaos::targeting::AwaitedClusterState),
@@ -124,17 +126,17 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
     StatementBuilder::Always(Statement::Finally),
 );
 
-/// Older wordings of scenario lines that still parse, as pairs of (current pattern, older sentence).
+/// The older wordings that the parser still accepts. Each is paired with the pattern that replaced it.
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = aliases().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
-        let meaning = "older wording of the sentence above";
+        let meaning = "alias of the sentence above, still accepted for older scenario files";
         Some((form, Sentence::new(alias, places, meaning, make.clone())))
     });
     sentences.collect()
 });
 
-/// Returns all sentence patterns of the scenario language. An alias follows its canonical sentence.
+/// Returns all line patterns of the scenario language. Older wordings are listed right after their current wording.
 pub fn sentences() -> impl Iterator<Item = &'static Sentence> {
     canonical_sentences().flat_map(|sentence| {
         let aliases = ALIAS_SENTENCES.iter().filter(move |(form, _)| sentence.form == *form);
