@@ -108,13 +108,17 @@ pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
     matches.max().map(|(_, text)| text)
 }
 
-/// Rewrites `sentence` in the wording of `alias`, keeping its arguments. For example, `add 2 external members` becomes
-/// `add 2 members elsewhere`.
+/// Rewrites `sentence` in the wording of `older_pattern`, keeping its arguments. For example, `add 2 external members`
+/// becomes `add 2 members elsewhere`.
 ///
-/// Returns `None` if `sentence` does not match `form`.
-fn rewrite_as_alias(sentence: &str, form: &'static str, alias: &'static str) -> Option<String> {
+/// Returns `None` if `sentence` does not match `current_pattern`.
+fn rewrite_as_alias(
+    sentence: &str,
+    current_pattern: &'static str,
+    older_pattern: &'static str,
+) -> Option<String> {
     let literals = |pattern: &'static str| pattern.split(['<', '>']).step_by(2);
-    let mut pairs = literals(form).zip(literals(alias));
+    let mut pairs = literals(current_pattern).zip(literals(older_pattern));
     let (from, to) = pairs.next()?;
     let (mut rest, mut text) = (sentence.strip_prefix(from)?, to.to_owned());
     for (from, to) in pairs {

@@ -4,11 +4,11 @@ use chaos::faults::Fault;
 
 use super::slot::SlotValue;
 
-/// Returns a copy of `kind` with the arguments from a scenario line, such as the target and the duration. Returns
+/// Returns a copy of `template` with the arguments from a scenario line, such as the target and the duration. Returns
 /// `None` if one of `values` has the wrong type.
-pub(super) fn fault_with_arguments(kind: Fault, values: &[SlotValue]) -> Option<Fault> {
-    let mut fault = kind;
-    let slots = kind.definition().words.split(' ').filter(|word| word.starts_with('<'));
+pub(super) fn fault_with_arguments(template: Fault, values: &[SlotValue]) -> Option<Fault> {
+    let mut fault = template;
+    let slots = template.definition().words.split(' ').filter(|word| word.starts_with('<'));
     for (slot, value) in slots.zip(values) {
         fault = match (value, fault.trigger_call()) {
             (SlotValue::Member(peer), _) if slot == "<peer>" => fault.with_peer(*peer),

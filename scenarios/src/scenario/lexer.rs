@@ -47,20 +47,20 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
     Ok(words)
 }
 
-fn find_closing_quote(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
-    let unclosed = UnclosedDelimiter { column: open + 1, length: chars.len() - open };
-    let after = open + 1;
+fn find_closing_quote(chars: &[char], opening_index: usize) -> Result<usize, UnclosedDelimiter> {
+    let unclosed = UnclosedDelimiter { column: opening_index + 1, length: chars.len() - opening_index };
+    let after = opening_index + 1;
     // Curly quotes may appear inside straight quotes.
-    let same = chars[after..].iter().position(|c| *c == chars[open]);
-    let same = same.filter(|_| chars[open] == '"');
+    let same = chars[after..].iter().position(|c| *c == chars[opening_index]);
+    let same = same.filter(|_| chars[opening_index] == '"');
     let found = same.or_else(|| chars[after..].iter().position(|c| is_quote(*c)));
     found.map(|found| after + found).ok_or(unclosed)
 }
 
 /// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.
-fn find_closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDelimiter> {
+fn find_closing_brace(chars: &[char], opening_index: usize) -> Result<usize, UnclosedDelimiter> {
     let (mut depth, mut quote, mut previous) = (0, None, '{');
-    let mut rest = chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(open);
+    let mut rest = chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(opening_index);
     while let Some((at, c)) = rest.next() {
         match (quote, c) {
             (Some('"'), '\\') => drop(rest.next()),
@@ -74,7 +74,7 @@ fn find_closing_brace(chars: &[char], open: usize) -> Result<usize, UnclosedDeli
         }
         previous = if is_whitespace_or_zero_width(c) { previous } else { c };
     }
-    Err(UnclosedDelimiter { column: open + 1, length: chars.len() - open })
+    Err(UnclosedDelimiter { column: opening_index + 1, length: chars.len() - opening_index })
 }
 
 fn unquoted_word_end(chars: &[char], start: usize) -> usize {

@@ -55,13 +55,13 @@ pub fn all_built_in() -> Result<Vec<NamedScenario>, LoadError> {
 /// # Errors
 ///
 /// Fails if nothing matches, or a scenario cannot be read or parsed.
-pub fn find_matching(argument: &str) -> Result<Vec<NamedScenario>, LoadError> {
-    if !argument.contains('*') || argument.contains('/') {
-        return find(argument).map(|entry| vec![entry]);
+pub fn find_matching(pattern_or_path: &str) -> Result<Vec<NamedScenario>, LoadError> {
+    if !pattern_or_path.contains('*') || pattern_or_path.contains('/') {
+        return find(pattern_or_path).map(|entry| vec![entry]);
     }
-    let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(argument, name));
+    let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(pattern_or_path, name));
     let found = fitting.map(|(name, _)| find(name)).collect::<Result<Vec<_>, _>>()?;
-    if found.is_empty() { Err(unknown_scenario_error(argument)) } else { Ok(found) }
+    if found.is_empty() { Err(unknown_scenario_error(pattern_or_path)) } else { Ok(found) }
 }
 
 fn matches_wildcard(pattern: &str, name: &str) -> bool {
@@ -84,17 +84,17 @@ pub fn built_in_source(name: &str) -> Option<&'static str> {
 /// # Errors
 ///
 /// Fails if it does not exist, or cannot be read or parsed.
-pub fn find(argument: &str) -> Result<NamedScenario, LoadError> {
-    if let Some((name, text)) = BUILT_IN_SCENARIOS.iter().find(|(name, _)| *name == argument) {
+pub fn find(name_or_path: &str) -> Result<NamedScenario, LoadError> {
+    if let Some((name, text)) = BUILT_IN_SCENARIOS.iter().find(|(name, _)| *name == name_or_path) {
         return parse_named_scenario(name, &format!("{name}.scenario"), text);
     }
-    let looks_like_path = argument.contains('/') || argument.ends_with(".scenario");
-    if looks_like_path || Path::new(argument).is_file() {
-        let text = read_scenario_file(Path::new(argument))
-            .map_err(|source| LoadError::Unreadable { path: argument.to_owned(), source })?;
-        return parse_named_scenario(argument, argument, &text);
+    let looks_like_path = name_or_path.contains('/') || name_or_path.ends_with(".scenario");
+    if looks_like_path || Path::new(name_or_path).is_file() {
+        let text = read_scenario_file(Path::new(name_or_path))
+            .map_err(|source| LoadError::Unreadable { path: name_or_path.to_owned(), source })?;
+        return parse_named_scenario(name_or_path, name_or_path, &text);
     }
-    Err(unknown_scenario_error(argument))
+    Err(unknown_scenario_error(name_or_path))
 }
 
 /// Reads a scenario file. Fails if it is larger than `MAX_SCENARIO_FILE_BYTES`.
@@ -109,11 +109,11 @@ fn read_scenario_file(path: &Path) -> Result<String, ReadTextError> {
     text::decode_text(&bytes)
 }
 
-fn unknown_scenario_error(argument: &str) -> LoadError {
+fn unknown_scenario_error(name_or_path: &str) -> LoadError {
     let names: Vec<&'static str> = BUILT_IN_SCENARIOS.iter().map(|(name, _)| *name).collect();
-    let begins = |name: &&&'static str| !argument.is_empty() && name.starts_with(argument);
-    let near = closest_match(argument, &names).or_else(|| names.iter().find(begins).copied());
-    LoadError::Unknown { name: argument.to_owned(), near }
+    let begins = |name: &&&'static str| !name_or_path.is_empty() && name.starts_with(name_or_path);
+    let near = closest_match(name_or_path, &names).or_else(|| names.iter().find(begins).copied());
+    LoadError::Unknown { name: name_or_path.to_owned(), near }
 }
 
 fn parse_named_scenario(name: &str, file: &str, text: &str) -> Result<NamedScenario, LoadError> {

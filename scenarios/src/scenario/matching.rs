@@ -25,9 +25,9 @@ pub struct SentenceMismatch {
 ///
 /// # Errors
 ///
-/// When the line matches no pattern that is allowed at `place`.
-pub fn parse_statement(words: &[Word], place: FileSection) -> Result<Statement, SentenceMismatch> {
-    match_sentence_or_alias(words, |sentence| sentence.places.contains(&place))
+/// When the line matches no pattern that is allowed at `section`.
+pub fn parse_statement(words: &[Word], section: FileSection) -> Result<Statement, SentenceMismatch> {
+    match_sentence_or_alias(words, |sentence| sentence.places.contains(&section))
 }
 
 /// Matches `words` against the current patterns first, then the older wordings, so a current pattern always wins.
@@ -67,19 +67,19 @@ fn match_first_sentence(
 }
 
 /// Returns the parse error that occurs later in the line. Errors at the same word are merged into one.
-fn furthest_mismatch(mut best: SentenceMismatch, other: SentenceMismatch) -> SentenceMismatch {
-    match other.at.cmp(&best.at) {
-        std::cmp::Ordering::Less => best,
+fn furthest_mismatch(mut furthest: SentenceMismatch, other: SentenceMismatch) -> SentenceMismatch {
+    match other.at.cmp(&furthest.at) {
+        std::cmp::Ordering::Less => furthest,
         std::cmp::Ordering::Greater => other,
         std::cmp::Ordering::Equal => {
             for text in other.expected {
-                if !best.expected.contains(&text) {
-                    best.expected.push(text);
+                if !furthest.expected.contains(&text) {
+                    furthest.expected.push(text);
                 }
             }
-            best.literals.extend(other.literals);
-            best.reason = best.reason.or(other.reason);
-            best
+            furthest.literals.extend(other.literals);
+            furthest.reason = furthest.reason.or(other.reason);
+            furthest
         }
     }
 }
@@ -132,15 +132,15 @@ fn match_sentence(
     Ok(values)
 }
 
-/// Builds the error for a missing or invalid placeholder value that starts at `words[at]`.
+/// Builds the error for a missing or invalid placeholder value that starts at `words[word_index]`.
 fn invalid_placeholder_error(
     slot: &str,
     words: &[Word],
-    at: usize,
+    word_index: usize,
     reason: Option<String>,
 ) -> SentenceMismatch {
-    let first = words.get(at).map(|word| word.text.to_ascii_lowercase());
-    // In a fault target such as `the boss`, only the second word is wrong, so the error points at that word.
+    let first = words.get(word_index).map(|word| word.text.to_ascii_lowercase());
+    // In a fault target such as `the boss`, only the second word is wrong, so the error points word_index that word.
     let second = match first.as_deref() {
         _ if !matches!(slot, "member" | "peer") => &[][..],
         Some("the") => &["leader"],
@@ -149,19 +149,19 @@ fn invalid_placeholder_error(
         _ => &[],
     };
     SentenceMismatch {
-        at: at + usize::from(!second.is_empty()),
+        at: word_index + usize::from(!second.is_empty()),
         expected: vec![describe_expected_value(slot).to_owned()],
         literals: second.to_vec(),
         reason: reason.filter(|_| second.is_empty()),
     }
 }
 
-fn parse_fault(words: &[Word], at: usize) -> Result<SlotValue, SentenceMismatch> {
-    let rest = words.get(at..).unwrap_or_default();
+fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentenceMismatch> {
+    let rest = words.get(word_index..).unwrap_or_default();
     match match_sentence_or_alias(rest, Sentence::is_immediate_fault) {
         Ok(Statement::Do(Action::Strike(scheduled))) => Ok(SlotValue::Fault(scheduled.fault)),
-        Ok(_) => Err(invalid_placeholder_error("fault", words, at, None)),
-        Err(mismatch) => Err(SentenceMismatch { at: at + mismatch.at, ..mismatch }),
+        Ok(_) => Err(invalid_placeholder_error("fault", words, word_index, None)),
+        Err(mismatch) => Err(SentenceMismatch { at: word_index + mismatch.at, ..mismatch }),
     }
 }
 

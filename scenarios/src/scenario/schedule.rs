@@ -7,13 +7,13 @@ const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// Returns the five-field cron schedule that repeats at the interval `every`.
+/// Returns the five-field cron schedule that repeats once per `interval`.
 ///
 /// # Errors
 ///
-/// Fails unless `every` is a whole number of minutes that divides an hour, or of hours that divides a day.
-pub fn cron_schedule(every: Span) -> Result<String, String> {
-    let millis = u64::try_from(every.duration().as_millis()).unwrap_or(u64::MAX);
+/// Fails unless `interval` is a whole number of minutes that divides an hour, or of hours that divides a day.
+pub fn cron_schedule(interval: Span) -> Result<String, String> {
+    let millis = u64::try_from(interval.duration().as_millis()).unwrap_or(u64::MAX);
     let divides = |unit, whole: u64| whole.is_multiple_of(millis) && millis.is_multiple_of(unit);
     if divides(HOUR_MS, DAY_MS) {
         Ok(format!("0 */{} * * *", millis / HOUR_MS))
@@ -21,7 +21,7 @@ pub fn cron_schedule(every: Span) -> Result<String, String> {
         Ok(format!("*/{} * * * *", millis / MINUTE_MS))
     } else {
         Err(format!(
-            "a cron schedule cannot repeat every {every}. Use a number of minutes that divides 60 \
+            "a cron schedule cannot repeat every {interval}. Use a number of minutes that divides 60 \
              or a number of hours that divides 24, such as 10m or 6h"
         ))
     }

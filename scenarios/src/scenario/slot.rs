@@ -133,17 +133,17 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
     }
 }
 
-fn parse_number(text: &str, least: u32, most: u32) -> Result<SlotValue, String> {
-    parse_in_range(text, least, most).map(SlotValue::Number)
+fn parse_number(text: &str, min: u32, max: u32) -> Result<SlotValue, String> {
+    parse_in_range(text, min, max).map(SlotValue::Number)
 }
 
-fn parse_in_range(text: &str, least: u32, most: u32) -> Result<u32, String> {
+fn parse_in_range(text: &str, min: u32, max: u32) -> Result<u32, String> {
     let digits = text.bytes().all(|byte| byte.is_ascii_digit());
     let number = digits.then(|| text.parse::<u32>().ok()).flatten();
     let spelt = (0..).zip(NUMBER_WORDS).find(|(_, word)| word.eq_ignore_ascii_case(text));
     let number = number.or(spelt.map(|(number, _)| number));
-    let number = number.filter(|number| (least..=most).contains(number));
-    number.ok_or_else(|| format!("`{text}` is not a number from {least} to {most}"))
+    let number = number.filter(|number| (min..=max).contains(number));
+    number.ok_or_else(|| format!("`{text}` is not a number from {min} to {max}"))
 }
 
 pub(super) fn parse_pod_name(word: &Word) -> Option<(&str, u32)> {

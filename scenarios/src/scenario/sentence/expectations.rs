@@ -213,20 +213,20 @@ pub(super) static SENTENCES: &[Sentence] = &[
 
 /// Defines an `expect` line that has no arguments and no timeout. It is valid in a step and in the `finally` section.
 const fn expectation_without_args(
-    form: &'static str,
-    meaning: &'static str,
+    pattern: &'static str,
+    help_text: &'static str,
     expectation: Expectation,
 ) -> Sentence {
-    let make = StatementBuilder::Always(Statement::Expect(expectation));
-    Sentence::new(form, &[FileSection::Step, FileSection::End], meaning, make)
+    let build = StatementBuilder::Always(Statement::Expect(expectation));
+    Sentence::new(pattern, &[FileSection::Step, FileSection::End], help_text, build)
 }
 
 const fn expectation_with_args(
-    form: &'static str,
-    meaning: &'static str,
-    make: fn(&[SlotValue]) -> Option<Expectation>,
+    pattern: &'static str,
+    help_text: &'static str,
+    build: fn(&[SlotValue]) -> Option<Expectation>,
 ) -> Sentence {
-    Sentence::new(form, &[FileSection::Step], meaning, StatementBuilder::Expectation(make))
+    Sentence::new(pattern, &[FileSection::Step], help_text, StatementBuilder::Expectation(build))
 }
 
 fn build_oracle_expectation(oracle: Oracle, values: &[SlotValue]) -> Option<Expectation> {
@@ -245,8 +245,8 @@ fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
     Some(Expectation::Condition { kind: *kind, holds: *holds, within: *within })
 }
 
-fn parse_etcd_user_access(values: &[SlotValue], admitted: bool) -> Option<Expectation> {
-    only_duration_argument(values).map(|within| Expectation::Tenant { admitted, within })
+fn parse_etcd_user_access(values: &[SlotValue], has_access: bool) -> Option<Expectation> {
+    only_duration_argument(values).map(|within| Expectation::Tenant { admitted: has_access, within })
 }
 
 fn build_mentions_expectation(

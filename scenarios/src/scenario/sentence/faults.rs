@@ -29,13 +29,13 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
     FAULT_SENTENCES.iter().chain(CONDITIONAL_FAULT_SENTENCES.iter())
 }
 
-fn sentence_for_fault(row: &'static FaultDefinition) -> Sentence {
-    let make = StatementBuilder::Fault(Fault::from_definition(row));
-    Sentence::new(row.words, &[FileSection::Step], row.cause, make)
+fn sentence_for_fault(definition: &'static FaultDefinition) -> Sentence {
+    let make = StatementBuilder::Fault(Fault::from_definition(definition));
+    Sentence::new(definition.words, &[FileSection::Step], definition.cause, make)
 }
 
-pub(super) fn immediate_fault_statement(kind: Fault, values: &[SlotValue]) -> Option<Statement> {
-    fault_with_arguments(kind, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
+pub(super) fn immediate_fault_statement(template: Fault, values: &[SlotValue]) -> Option<Statement> {
+    fault_with_arguments(template, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
 }
 
 pub(super) fn conditional_fault_statement(

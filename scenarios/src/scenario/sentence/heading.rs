@@ -142,19 +142,19 @@ pub(super) static SENTENCES: &[Sentence] = &[
 ];
 
 const fn header_line_without_args(
-    form: &'static str,
-    meaning: &'static str,
+    pattern: &'static str,
+    help_text: &'static str,
     statement: Statement,
 ) -> Sentence {
-    Sentence::new(form, &[FileSection::Heading], meaning, StatementBuilder::Always(statement))
+    Sentence::new(pattern, &[FileSection::Heading], help_text, StatementBuilder::Always(statement))
 }
 
 const fn header_line_with_args(
-    form: &'static str,
-    meaning: &'static str,
-    make: fn(&[SlotValue]) -> Option<Statement>,
+    pattern: &'static str,
+    help_text: &'static str,
+    build: fn(&[SlotValue]) -> Option<Statement>,
 ) -> Sentence {
-    Sentence::new(form, &[FileSection::Heading], meaning, StatementBuilder::Statement(make))
+    Sentence::new(pattern, &[FileSection::Heading], help_text, StatementBuilder::Statement(build))
 }
 
 fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<Statement> {
@@ -166,16 +166,16 @@ fn parse_cluster(values: &[SlotValue], volumes: VolumeRetention) -> Option<State
 
 fn parse_number_setting(
     values: &[SlotValue],
-    make: fn(u32) -> EnvironmentSetting,
+    to_setting: fn(u32) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    if let [Number(number)] = values { Some(Statement::Environment(make(*number))) } else { None }
+    if let [Number(number)] = values { Some(Statement::Environment(to_setting(*number))) } else { None }
 }
 
 fn parse_duration_setting(
     values: &[SlotValue],
-    make: fn(Span) -> EnvironmentSetting,
+    to_setting: fn(Span) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    only_duration_argument(values).map(make).map(Statement::Environment)
+    only_duration_argument(values).map(to_setting).map(Statement::Environment)
 }
 
 fn only_text_argument(values: &[SlotValue]) -> Option<String> {

@@ -68,14 +68,14 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
     SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
 }
 
-fn user_action_sentence(row: &'static actions::ActionDefinition, form: &'static str) -> Sentence {
+fn user_action_sentence(definition: &'static actions::ActionDefinition, pattern: &'static str) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[FileSection] = if row.words == CREATE_USER_OBJECT.words {
+    let places: &[FileSection] = if definition.words == CREATE_USER_OBJECT.words {
         &[FileSection::Heading, FileSection::Step]
     } else {
         &[FileSection::Step]
     };
-    Sentence::new(form, places, row.meaning, StatementBuilder::User(row))
+    Sentence::new(pattern, places, definition.meaning, StatementBuilder::User(definition))
 }
 
 fn parse_step(values: &[SlotValue]) -> Option<Statement> {
