@@ -55,8 +55,10 @@ impl WriteLedger {
         self.last_acknowledged = self.acknowledged_write(id);
     }
 
-    /// Records a failed compare-and-swap. `stored_write` is the write whose value the key actually held. That write and its
-    /// ancestors have survived, and every other acknowledged write is recorded as lost.
+    /// Records a failed compare-and-swap, and any lost writes that it reveals.
+    ///
+    /// `stored_write` is the write whose value the key actually held. It and the writes that it was based on have
+    /// survived. Any other acknowledged write in the chain that the client expected is recorded as lost.
     pub(crate) fn record_failed_compare(&mut self, stored_write: Option<WriteId>, now: Duration) {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(stored_write).collect();

@@ -17,7 +17,8 @@ const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 /// How long after a spec edit a rejection in the status may still refer to the previous spec.
 const STALE_REJECTION_PERIOD: Duration = Duration::from_secs(30);
 
-/// Condition reasons that reject a valid spec because of the cluster's state, such as the version that it runs.
+/// The condition reasons that the operator reports when a spec is valid, but cannot be applied to the cluster in its
+/// current state. An example is a request to shrink the volumes.
 const STATE_BASED_REJECTION_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
@@ -44,10 +45,9 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The spec generation that the operator rejects, and when the rejection was first seen. The time is cleared once
-    /// the rejection has been checked, so that it is reported only once. Rejections during a fault are not tracked.
+    /// The operator's current rejection of the spec, as `(spec generation, time first seen)`. `None` during a fault.
     rejected: Option<(i64, Option<Duration>)>,
-    /// `(cluster UID, etcd version)`: members must stay on this version until the user approves maintenance.
+    /// The etcd version that members must keep until the user approves maintenance, as `(cluster UID, version)`.
     frozen_version: Option<(String, String)>,
     /// Whether a fault installed an older CRD, which prunes spec fields. The operator then reports `InvalidSpec`.
     was_pruned: bool,
@@ -95,6 +95,7 @@ impl SpecOracle {
         self.rejected = self.rejected.filter(|(it, _)| *it == generation && invalid.is_some());
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
+        // Clear the time, so that each rejection is reported only once.
         since.take_if(|since| now >= *since + STALE_REJECTION_PERIOD)?;
         (INPUT_TABLE.validity(&cluster["spec"]) == SpecValidity::Valid)
             .then(|| format!("the operator rejects a valid spec: {message}"))

@@ -11,12 +11,14 @@ use super::durability::DataLineage;
 pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
     pub(crate) restorable: i64,
-    /// The highest revision in any manifest or log file. It is above `restorable` if a missing file leaves a gap.
+    /// The highest revision in any snapshot or archived log file. Exceeds `restorable` if the log has a gap.
     pub(crate) highest: i64,
 }
 
-/// Returns the revisions of `lineage` that the backup store holds, or `None` if it has no complete snapshot of that
-/// data. `objects` are the store's files, as `(path, content)`.
+/// Returns which etcd revisions the backup store holds, or `None` if it has no complete snapshot.
+///
+/// `objects` are the store's files, as `(path, content)`. Only backups of the cluster data that `lineage` identifies
+/// count.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
     lineage: &DataLineage,
@@ -41,12 +43,14 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether `manifest` describes a backup of the data identified by `lineage`. The manifest must name `history_id`, which
-/// is `CLUSTER_ID-RECOVERY_COUNT`. Older manifests lack that field and are matched by cluster UID and time.
+/// Whether the backup that `manifest` describes was taken from the cluster data that `lineage` identifies.
+///
+/// `history_id` is `lineage` in the backup store's notation: `CLUSTER_ID-RECOVERY_COUNT`.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history_id;
     }
+    // Older manifests have no `history` field, so match them by cluster UID and time.
     let time = manifest["time"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
     manifest["cluster"].as_str().is_some_and(|it| it.rsplit('/').next() == Some(&lineage.uid))
         && time > lineage.since

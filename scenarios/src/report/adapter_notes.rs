@@ -9,7 +9,8 @@ use super::CheckCategory;
 pub struct AdapterNotes {
     /// Scenario lines that were skipped because the operator does not support them.
     pub left_out: Vec<String>,
-    /// Findings that do not affect the score but would fail this project's own operator, such as a write hot loop.
+    /// Bad practices that are reported but do not affect the score, such as writing an object in a hot loop. Only this
+    /// project's own operator is required to avoid them.
     pub unscored: Vec<String>,
     /// A feature that the simulator does not model and that may have caused the failure.
     pub not_modelled: Option<String>,
@@ -30,7 +31,7 @@ impl AdapterNotes {
                  support it"
             )
         });
-        let unscored = self.unscored.iter().map(|it| format!("not scored: the operator {it}"));
+        let unscored = self.unscored.iter().map(|it| format!("the operator {it} (this does not affect its score)"));
         let lacking = self.not_modelled.iter().map(|it| {
             format!(
                 "the cause is possibly a simulator \

@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// How much of a run is kept after an invariant violation, so that its immediate effects are visible. Fuzzing runs,
-/// minimized scenarios and failure diagrams all end this long after the violation.
+/// The time from an invariant violation to the end of a fuzzing run, minimized scenario or failure diagram. The extra
+/// time shows the violation's immediate effects.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +46,8 @@ pub enum Verdict {
 const NO_ACKNOWLEDGED_WRITE_MESSAGE: &str = "no write was acknowledged to the test clients, so \
     the run could not check for data loss";
 
-/// Exit code for an invalid command line or scenario file, or one that names something missing (`EX_USAGE`).
+/// Exit code for bad input (`EX_USAGE`): the command line or scenario file is invalid, or refers to something that does
+/// not exist.
 pub const EXIT_BAD_INPUT: u8 = 64;
 
 impl Verdict {
@@ -149,14 +150,14 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns the verdict to aggregate over many runs: a known failure counts as a pass.
+    /// Returns the verdict, or `Pass` if the run failed and its scenario is marked `known to fail`.
     #[must_use]
     pub fn effective_verdict(&self) -> Verdict {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
-    /// Adjusts the verdict if the scenario is marked `known to fail`; `known_issue` is the text of that line. A failure is
-    /// then recorded as expected, and a pass becomes a failure. `Verdict::Undecided` is left unchanged.
+    /// Applies the scenario's `known to fail` line, if it has one: a failure is recorded as expected, and a pass
+    /// becomes a failure. An `Undecided` verdict does not change.
     #[must_use]
     pub fn with_known_failure(mut self, known_issue: Option<&str>) -> Self {
         let Some(known_issue) = known_issue else { return self };

@@ -27,7 +27,9 @@ pub(super) struct ThirdPartyOperatorFindings {
 }
 
 impl ScenarioRun<'_> {
-    /// Fails the run because the operator exited, unless it is an external program that a fault currently affects. Most
+    /// Decides whether the operator's exit fails the run.
+    ///
+    /// The exit is tolerated only if the operator runs as a separate process and a fault is affecting it. Most
     /// operators exit on purpose when they lose their Lease or their connection to the API server.
     pub(super) fn handle_operator_exit(&mut self, reason: String) -> StepResult {
         if self.user.world.program().is_none() || !self.user.is_operator_impaired_by_fault() {

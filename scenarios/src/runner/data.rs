@@ -10,7 +10,8 @@ use crate::{
     scenario::{Cluster, Expectation, Span},
 };
 
-/// Time allowed for all members to report comparable hashes. A compaction reaches members at different times.
+/// Timeout for comparing the members' data hashes. Hashes are comparable only after the same compaction, and members
+/// compact at different times.
 const HASH_COMPARE_TIMEOUT_MS: u64 = 30_000;
 
 impl ScenarioRun<'_> {

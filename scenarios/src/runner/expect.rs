@@ -19,7 +19,7 @@ use crate::{
 /// Time the operator has to update the status and delete unneeded objects before it must be idle.
 const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
-/// How long after a fault the check for an idle operator is suspended, because its watches may still be reconnecting.
+/// The time that the operator gets to reconnect its watches after a fault, before it must be idle.
 const WATCH_RECONNECT_PERIOD: Duration = Duration::from_secs(15);
 
 /// How long after a fault ends a leader election may still happen. A leader that was isolated does not step down
@@ -37,7 +37,7 @@ const STABLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum time for which the operator's idle API traffic is measured after a fault.
 const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
-/// Time that clients have to get a first write acknowledged before the read-back check fails.
+/// How long to wait for the first acknowledged write. Without one, the check that reads writes back fails.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long `expect N members for DURATION` waits for a cluster that is still being created.
@@ -93,13 +93,14 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Fails if an invariant was violated. A violation in the clients' request log is rechecked after a wait, because a
-    /// read may have seen a write that was still in flight and therefore not logged yet.
+    /// Fails if any invariant has been violated so far.
     async fn check_no_violation(&mut self, expectation: &Expectation) -> StepResult {
         let mut violations = self.violations();
         if !violations.is_empty()
             && !self.verify_history(&self.current_history()).violations.is_empty()
         {
+            // A read may have seen a write that is still in flight, and so is not in the request log yet. Wait for such
+            // writes, then check again.
             self.user.sleep_for(REQUEST_TIMEOUT + OBSERVE_INTERVAL).await;
             let remaining = self.violations();
             violations.retain(|it| remaining.iter().any(|other| other.invariant == it.invariant));
@@ -132,7 +133,7 @@ impl ScenarioRun<'_> {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe().await?;
-            let unobserved = Err("the cluster has not been observed yet".to_owned());
+            let unobserved = Err("the test has not read the cluster's state yet".to_owned());
             let seen = self.last.as_ref().map_or(unobserved, &mut check_met);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
@@ -153,8 +154,8 @@ impl ScenarioRun<'_> {
         self.poll_until_met(expectation, timeout, lacks).await
     }
 
-    /// Polls `find_unmet` until it returns `None`. After `timeout`, fails with the unmet condition that it last
-    /// returned.
+    /// Polls until `expectation` is met, and fails if that takes longer than `timeout`. `find_unmet` describes what is
+    /// still missing, or returns `None` once the expectation is met.
     pub(super) async fn poll_until_met(
         &mut self,
         expectation: &Expectation,
@@ -170,7 +171,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Waits until the next poll of `expectation`. After `deadline`, fails instead, with `unmet_reason` as the reason.
+    /// Sleeps until it is time to check `expectation` again. Fails with `unmet_reason` if `deadline` has passed.
     async fn wait_for_next_poll(
         &mut self,
         expectation: &Expectation,
@@ -185,8 +186,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until the last fault can no longer cause a leader election, then requires `member_count` healthy members. During
-    /// the wait, the cluster may be unhealthy only after members disagreed or the ready count was briefly outdated.
+    /// Waits until the last fault can no longer cause a leader election, then requires `member_count` healthy members.
+    /// Fails earlier if the cluster is unhealthy in a way that the fault does not explain.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -200,6 +201,8 @@ impl ScenarioRun<'_> {
             self.observe().await?;
             let Some(observed) = &self.last else { continue };
             let leaves_out = observed.resource.as_ref().is_some_and(|it| it.ready < member_count);
+            // The fault explains two symptoms: a ready count that is briefly outdated, and members that disagree. After
+            // either one, the cluster may be unhealthy for the rest of the wait.
             excused |= leaves_out && Some(observed.at) < left_out_until;
             excused |= observed.check_members_agree(member_count).is_err();
             if !excused {
@@ -212,8 +215,8 @@ impl ScenarioRun<'_> {
         self.wait_until_observed(expectation, REELECTION_GRACE_PERIOD, settled).await
     }
 
-    /// Checks that the cluster keeps `member_count` healthy members for `duration`, with no pod or member changes and an idle
-    /// operator. For a cluster that is still being created, the period starts once it is healthy.
+    /// Checks that the cluster keeps `member_count` healthy members for `duration`, with no pod or member changes and
+    /// an idle operator. For a cluster that is still being created, the period starts once it is healthy.
     async fn check_stays_stable(
         &mut self,
         expectation: &Expectation,
@@ -267,10 +270,11 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Returns the API requests that count against an operator that should be idle. GETs do not count if another
-    /// namespace has EtcdClusters, because reconciling those also reads objects here, such as a permission to join.
+    /// Returns the Kubernetes API requests in `calls` that count towards the request limit for an idle operator.
     fn requests_for_idle_check(&self, calls: CallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
+        // Reconciling an EtcdCluster in another namespace also reads objects in this one, for example to check that it
+        // may join this cluster. GETs therefore do not count if there is such an EtcdCluster.
         if *self.user.has_neighbours.lock() {
             requests.retain(|call, _| !call.starts_with("GET "));
         }
@@ -344,7 +348,7 @@ impl ScenarioRun<'_> {
             result.lost.len(),
             match result.compacted {
                 0 => String::new(),
-                count => format!(", {count} already compacted"),
+                count => format!(", {count} verified only indirectly because etcd had compacted them"),
             },
         ));
         let lost = result.lost.first().cloned();

@@ -1,7 +1,7 @@
 //! Injects and heals faults on schedule, and chooses their targets. [`chaos::faults`] implements the injection.
 //!
-//! A fault may name a target that does not exist. If the fault was scheduled for later, it is reported and skipped. If
-//! it should start immediately, the run fails, unless the scenario is `unscripted`.
+//! A fault that names a nonexistent target fails the run. There are two exceptions, which are only reported and
+//! skipped: faults that were scheduled for later, and faults in `unscripted` scenarios.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,8 +49,8 @@ impl ScenarioRun<'_> {
         }
     }
 
-    /// Sleeps until it is time to observe the cluster or to start or end a fault, but at most for `max_sleep`. Then starts
-    /// and ends the faults that are due.
+    /// Sleeps until the next observation is due, then starts and heals the faults that are due. Wakes up early if a
+    /// fault is due sooner, and never sleeps longer than `max_sleep`.
     pub(super) async fn advance_time(&mut self, max_sleep: Duration) -> StepResult {
         self.advance_time_with_interval(max_sleep, OBSERVE_INTERVAL).await
     }
@@ -84,8 +84,8 @@ impl ScenarioRun<'_> {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
             self.add_fault_note(format!(
-                "fault: a pod was replaced, so `{fault}` continues on the new pod. The fault now \
-                 applies between {now}"
+                "fault: a target pod was replaced, so `{fault}` continues on the new pod \
+                 (between {now})"
             ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
@@ -104,8 +104,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Retries `request` on Kubernetes errors, for as long as the test environment's retry timeout allows. A fault may
-    /// be causing the errors, so faults whose time is up are healed between attempts.
+    /// Runs `request`, and retries it on Kubernetes errors until the test environment's retry timeout expires.
     pub(super) async fn with_api_retries<T>(
         &mut self,
         request: impl AsyncFn(&User, &Cluster) -> Result<T, WorldOperationError>,
@@ -127,6 +126,7 @@ impl ScenarioRun<'_> {
                 Some(answer) => return Ok(answer?),
                 None => {}
             }
+            // A fault may be causing the errors, so faults must still end on time.
             self.heal_expired_faults().await?;
         }
     }
@@ -283,8 +283,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into `victim`. A fault that may pick any member skips pods that it would not affect:
-/// unscheduled pods for node and data-loss faults, and pods that are not running for all other faults.
+/// Whether `fault` can be injected into `victim`. A fault that is free to pick any member skips pods on which it would
+/// have no effect.
 fn can_inject_into(
     fault: &Fault,
     world: &dyn World,
@@ -292,6 +292,7 @@ fn can_inject_into(
     victim: &FaultVictim,
 ) -> bool {
     let definition = fault.definition();
+    // Node faults and data-loss faults need a scheduled pod. All other faults need a running pod.
     let has_effect = if definition.place == FaultLocation::Node || definition.destroys_data {
         !victim.node.is_empty()
     } else {

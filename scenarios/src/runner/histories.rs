@@ -21,7 +21,7 @@ pub(super) struct CompletedHistories {
     /// The finished client request logs. `None` unless `RunRequest::keep_histories` is set.
     pub(super) kept: Option<Vec<History>>,
     budget: SearchBudget,
-    /// The first check of a client request log that could neither pass nor fail.
+    /// The first inconclusive check, such as a linearizability search that reached its work limit.
     undecided: Option<UndecidedCheck>,
 }
 
@@ -41,16 +41,16 @@ impl CompletedHistories {
     }
 }
 
-/// Decides whether test clients may delete keys and use leases.
-/// - No deletes if the scenario verifies a point-in-time restore: that check treats a missing key as data loss.
-/// - No leases if the run may restore to a point in time: leased keys could expire soon after the restore.
+/// Decides whether test clients may delete keys and use leases. Both can break the checks of a point-in-time restore.
 fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {
         scenario.steps.iter().any(|it| it.instructions.contains(&instruction))
     };
+    // This expectation would treat a deleted key as data loss.
     let compares_later = has(Instruction::Expect(Expectation::MomentReadable))
         || scenario.finally.contains(&Expectation::MomentReadable);
+    // If the run restores to a point in time, leased keys could expire soon after the restore.
     let may_note = request.soak.is_some() || has(RECORD_RESTORE_TARGET.to_instruction());
     AllowedKeyRemovals { deletes: !compares_later, leases: !may_note }
 }

@@ -196,7 +196,8 @@ struct ScenarioRun<'a> {
     /// Largest database file of any member since the last soak report, in bytes.
     largest_database: i64,
     has_converged: bool,
-    /// The highest revision that clients have seen for this cluster's data.
+    /// The highest etcd revision that the test clients had seen when they last stopped. Reset to 0 when revisions may
+    /// be reused, as in a new cluster.
     highest_revision: i64,
     findings: adapter_notes::ThirdPartyOperatorFindings,
     /// How many changes of the etcd cluster ID the checks accept. Each restore allows one more.
@@ -204,7 +205,7 @@ struct ScenarioRun<'a> {
     situations: BTreeMap<String, u64>,
     /// The operator's call counts at the last observation.
     last_call_counts: CallCounts,
-    /// The period that traffic rates refer to: rates are per second, unless a soak run sets a longer period.
+    /// The time unit of the test clients' request rates: one second, unless a soak run sets a longer one.
     traffic_rate_period: Duration,
     /// Whether to skip faults that the test environment cannot inject. True for the generated faults of a soak run.
     skips_unsupported: bool,
@@ -341,7 +342,7 @@ impl ScenarioRun<'_> {
         self.watcher = watches.then(|| self.user.start_key_watcher());
     }
 
-    /// Starts the test clients, if the scenario has traffic. `history_number` is the sequence number of their request log.
+    /// Starts the test clients, if the scenario has traffic. `history_number` identifies their request log.
     fn start_traffic(&mut self, history_number: u32) {
         self.traffic = self.scenario.traffic.map(|scenario::Traffic { puts, reads, keys }| {
             self.user.start_traffic(TrafficRates {
@@ -418,7 +419,8 @@ impl ScenarioRun<'_> {
         (self.emit)(RunEvent::Marked(DiagramMarker { at, about: kind, what: label, whom: pod_name }));
     }
 
-    /// Adds the changes since the last observation to the timeline. Also counts a restore test that has just passed.
+    /// Adds the changes since the last observation, and `split_brain_messages`, to the timeline. If a drill (restore
+    /// test) has just passed, also increments the drill count.
     fn add_changes_to_timeline(&mut self, observed: &Observation, split_brain_messages: Vec<String>) {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
         let split_brains = split_brain_messages.into_iter().map(|what| (TimelineEntrySource::Other, what));

@@ -138,8 +138,8 @@ impl FaultSchedule {
         self.lasting.extract_if(.., |it| it.until <= now).collect()
     }
 
-    /// Finds each active network fault between two pods where either pod has been replaced, and points the fault at the
-    /// current pods. Returns `(fault, old pods, new pods)` for each such fault.
+    /// Updates the targets of active pod-to-pod network faults after a pod was replaced. Returns `(fault, old pod pair,
+    /// new pod pair)` for each updated fault.
     pub fn follow_replaced_pods(
         &mut self,
         observed: &Observation,
@@ -209,13 +209,13 @@ impl FaultSchedule {
     }
 }
 
-/// Returns a key that is equal for faults with the same target. The key holds the node name for a node fault, and
-/// otherwise the pod UID. For a fault between two pods it holds both UIDs, sorted so that direction is ignored.
+/// Returns a key that identifies the target of a fault: a node name, a pod UID, or the UIDs of two pods.
 fn fault_target_key<'a>(fault: &Fault, victim: Option<&'a FaultVictim>) -> Option<[&'a str; 2]> {
     let victim = victim?;
     let own =
         if fault.definition().place == FaultLocation::Node { &victim.node } else { &victim.uid };
     let mut ends = [own.as_str(), victim.peer.as_ref().map_or("", |peer| &peer.uid)];
+    // Ignore the direction of a fault between two pods.
     ends.sort_unstable();
     Some(ends)
 }

@@ -17,8 +17,8 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long before the next step of a soak run the simulated network leaves its idle mode. That mode is faster, but
-/// cannot inject faults.
+/// The simulated network leaves its fast idle mode at least this long before the next step of a soak run. Faults cannot
+/// be injected in idle mode.
 const NETWORK_WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.
@@ -76,7 +76,8 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Checks the clients' request log, deletes the keys that they wrote, starts a new log and reports progress.
+    /// Checks the test clients' request log, then restarts the clients with an empty log. Also deletes the keys that
+    /// they wrote, and reports the progress of the soak run.
     async fn check_and_reset_history(&mut self, completed_steps: u32) -> StepResult {
         self.stop_traffic().await;
         if let Some(violation) = self.violations().first() {

@@ -1,8 +1,9 @@
 //! Detects split brain: a member that lost its data and bootstrapped a new, empty cluster with the same IDs.
 //!
-//! Such a member lists only itself. So does the last member after a scale-down, but only in a split brain does the
-//! applied index go backwards. The split member's list is removed from observations, so that checks and the run's
-//! timeline do not mistake it for the real membership.
+//! Such a member shows two signs: its member list contains only itself, and its applied index has gone backwards. The
+//! first sign is not enough, because a scale-down to one member looks the same.
+//!
+//! Its member list is removed from observations, so that checks and the timeline do not take it for the real one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +13,16 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     cluster_uid: Option<String>,
-    /// Each member's applied index when it last listed other members. A lower index with no peers means split brain.
-    /// The key is the pod UID, so a quorum recovery, which lowers the index in a new pod, does not count.
+    /// Each member's applied index when it last had peers, by pod UID. Used to detect that the index went backwards. A
+    /// quorum recovery also lowers the index, but in a new pod, so it is not mistaken for split brain.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     split_members: BTreeSet<u64>,
 }
 
 impl SplitBrainDetector {
-    /// Removes the member lists of split-brain members from `observed`. Returns a timeline message for each newly detected
-    /// one.
+    /// Removes the member lists of split-brain members from `observed`. Returns a timeline message for each newly
+    /// detected one.
     pub(super) fn hide_split_brain_member_lists(
         &mut self,
         observed: &mut Observation,

@@ -52,7 +52,8 @@ fn format_conditions<'a>(conditions: impl Iterator<Item = &'a Condition>) -> Vec
 }
 
 impl ScenarioRun<'_> {
-    /// Returns the unhealthy conditions and recent warning events, as of the invariant violation if there was one.
+    /// Returns the unhealthy conditions and recent warning events, for a failure report. If an invariant was violated,
+    /// returns the summary that was saved at the first violation.
     pub(super) async fn status_summary(&self) -> Vec<String> {
         if let Some(summary) = &self.status_at_violation {
             return summary.clone();

@@ -19,8 +19,7 @@ impl ScenarioRun<'_> {
             }
             for fault in self.faults.pending_faults() {
                 self.add_timeline_note(format!(
-                    "the fault `{fault}` had not triggered yet when the expectation \
-                     failed"
+                    "the expectation failed while the fault `{fault}` was still waiting for its trigger"
                 ));
             }
             return Err(stopped);
@@ -54,7 +53,7 @@ impl ScenarioRun<'_> {
         self.record_untested_faults(young, UntestedReason::LastedNoTime);
     }
 
-    /// Marks as untested a fault that found no member to hit. Skipped in long soak runs, to limit memory use.
+    /// Records that `fault` was not tested because it found no target. Does nothing in a soak run, to limit memory use.
     pub(super) fn record_fault_without_target(&mut self, fault: &Fault) {
         if !self.skips_unsupported {
             self.record_untested_faults(vec![fault.to_string()], UntestedReason::HitNobody);

@@ -1,8 +1,9 @@
 //! Decides whether a loss of acknowledged writes was allowed.
 //!
-//! A loss is allowed only after the user has asked for a restore, a quorum recovery, a new cluster or the reuse of old
-//! volumes, and the operator has not rejected the request. Even then, if a surviving volume or the backup store had
-//! every write up to some revision, the recovered cluster must contain those writes.
+//! A loss is allowed only if all of these hold:
+//! - The user requested a restore, a quorum recovery, a new cluster or the reuse of old volumes.
+//! - The operator has not rejected that request.
+//! - The lost writes are newer than the revision that had to be recovered from a surviving volume or the backup store.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ const NO_UNREQUESTED_LOSS_INVARIANT: &str =
     "acknowledged writes are lost only at the user's request";
 const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effect later";
 
-/// How long a restore or recovery request must look rejected before the checks treat the rejection as final. No fault
-/// may be active during that time. The delay lets the operator finish a check or a retry that is in progress.
+/// The delay before the checks treat the rejection of a restore or recovery request as final. It lets the operator
+/// finish a check or retry that is in progress. A fault restarts the delay.
 const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
@@ -31,13 +32,13 @@ pub(crate) struct DataLineage {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveryRequestKind {
-    /// The `recover-quorum` annotation.
+    /// A recovery from quorum loss, requested with the `recover-quorum` annotation.
     QuorumRecovery,
-    /// The `restore` annotation.
+    /// An in-place restore from a backup, requested with the `restore` annotation.
     Restore,
     /// A new EtcdCluster in place of a deleted one.
     NewCluster,
-    /// The `use-volumes` annotation.
+    /// Reuse of a deleted cluster's volumes, requested with the `use-volumes` annotation.
     ReuseVolumes,
 }
 
@@ -48,8 +49,8 @@ pub(crate) const KEEPS_SAVED_WRITES_INVARIANT: &str =
 impl RecoveryRequestKind {
     fn name(self) -> &'static str {
         match self {
-            Self::QuorumRecovery => "the quorum recovery requested with",
-            Self::Restore => "the in-place restore requested with",
+            Self::QuorumRecovery => "the quorum recovery requested with the annotation value",
+            Self::Restore => "the in-place restore requested with the annotation value",
             Self::NewCluster => "creating a new cluster with",
             Self::ReuseVolumes => "reusing the volumes of cluster",
         }
@@ -59,14 +60,15 @@ impl RecoveryRequestKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinSurvivingRevision {
     pub(crate) revision: i64,
-    /// Why this revision must survive, as text for the violation message, e.g. "a surviving member had revision".
+    /// Why this revision must survive. Violation messages end with "although {because} {revision}".
     pub(crate) because: &'static str,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryRequest {
     kind: RecoveryRequestKind,
-    /// Identifies the request in violation messages: the value of its annotation, or else a short description.
+    /// The annotation value with which the user made this request, or a short description if there is no such value.
+    /// Violation messages quote it.
     value: String,
     floor: Option<MinSurvivingRevision>,
     lineage_at_request: DataLineage,
@@ -155,7 +157,7 @@ impl RecoveryRequests {
         self.0.push(request);
     }
 
-    /// Whether any request may still discard acknowledged writes.
+    /// Whether a restore or recovery that the user requested may still take effect and discard acknowledged writes.
     pub(crate) fn has_open_request(&self) -> bool {
         self.0.iter().any(RecoveryRequest::may_still_take_effect)
     }
@@ -166,14 +168,13 @@ impl RecoveryRequests {
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
-    /// Lets every recorded request lose any write, by dropping the revision that its recovery had to reach. Called when
-    /// a fault destroys data, because the fault may have destroyed the last copy of that revision.
+    /// Stops requiring the requested restores and recoveries to reach a minimum revision. Called when data is
+    /// destroyed, because the last copy of that revision may be gone.
     pub(crate) fn clear_min_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
-    /// Marks requests as rejected or carried out, based on `observation`. A finished request is kept until the next write is
-    /// acknowledged, because only that write reveals the data loss that the request permits.
+    /// Marks each request as rejected or carried out if `observation` shows that, and drops finished requests.
     pub(crate) fn update_request_states(&mut self, observation: &RecoveryObservation<'_>) {
         for request in &mut self.0 {
             request.is_withdrawn = observation.restore != Some(&request.value);
@@ -188,6 +189,8 @@ impl RecoveryRequests {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }
         }
+        // A loss is detected only at the next write. Keep a finished request until that write is acknowledged, so that
+        // the request can still permit the loss.
         self.0.retain(|it| it.done_at.is_none() || observation.last_write <= it.done_at);
     }
 
@@ -216,8 +219,8 @@ impl RecoveryRequests {
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost} because the restore or recovery request `{}` took effect {} s after \
-                     it was rejected or withdrawn",
+                    "{lost}. The user's recovery request `{}` had been rejected or withdrawn, but \
+                     still took effect {} s later",
                     request.value,
                     loss.at.saturating_sub(since).as_secs()
                 ),

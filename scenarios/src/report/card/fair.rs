@@ -12,8 +12,8 @@ use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 /// the slowest known operator needs to add two members.
 const TIMEOUT_EXTENSION: Duration = Duration::from_secs(120);
 
-/// The time added to each timeout in a scenario that destroys data. It is longer than the usual [`TIMEOUT_EXTENSION`],
-/// because an operator may wait for five container restarts (150 s) before it repairs a member.
+/// The time that a score card adds to each timeout if the scenario destroys data. Repairs can be slow: an operator may
+/// wait for five container restarts (150 s) before it repairs a member.
 const REPAIR_TIMEOUT_EXTENSION: Duration = Duration::from_secs(240);
 
 /// Limit on the sum of a scored scenario's fixed waits. Longer scenarios are too slow to run in real time.

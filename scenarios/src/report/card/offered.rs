@@ -1,5 +1,6 @@
-//! Removes the scenario lines that an operator does not support. They are listed under `cannot` in the operator's
-//! adapter, the file that describes the operator to the harness.
+//! Removes the scenario lines that an operator does not support.
+//!
+//! An adapter file describes each operator to the harness. The file's `cannot` key lists the unsupported lines.
 //!
 //! Invariant: a line is removed only if the rest of the scenario makes sense without it. Every removed line is
 //! reported.
@@ -20,12 +21,12 @@ const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
 const DELETE_PVCS_FEATURE_NAME: &str = "volumes deleted with it";
 const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
-/// If a third-party operator does not support a status check, the check is replaced by a wait of at most this length.
-/// The wait gives the operator time to start working before the next step.
+/// The longest wait that replaces a skipped expectation, such as a status check that the operator does not support. The
+/// wait gives the operator time to start working before the next step.
 const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
 
-/// The scenario actions that work with any etcd operator. An action that is paired with a `ClusterChange` also needs
-/// the operator's adapter to define how to make that change.
+/// The scenario actions that work with any etcd operator, as `(syntax, required spec change)`. For example, `scale to
+/// <size>` works only if the operator's adapter file defines how to change the size.
 const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
@@ -49,13 +50,14 @@ const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("delete all PVCs", None),
 ];
 
-/// A scenario reduced to what one operator supports, with the sentences that were skipped.
+/// A scenario without the lines that the operator under test does not support. Also lists the removed lines.
 #[derive(Debug)]
 pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first skipped action or fault that the scenario is meant to test. Manual edits of objects do not count.
+    /// The first skipped action or fault, if any. Without it, the scenario no longer tests what it was written for.
+    /// Manual edits such as `delete the ConfigMap by hand` are not essential, and never appear here.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,
@@ -187,9 +189,9 @@ pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<I
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether the adapter lists the scenario line `scenario_line` as unsupported. An entry of `adapter.cannot` matches the
-/// start of the line, in its current or older wording.
+/// Whether `scenario_line` starts with an entry of `adapter.cannot`, the list of what the operator does not support.
 fn is_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
+    // An adapter may still use the older scenario syntax.
     let older = to_older_syntax(scenario_line);
     let mut wordings = older.as_deref().into_iter().chain([scenario_line]);
     wordings.any(|it| adapter.cannot.iter().any(|words| starts_with_words(it, words)))

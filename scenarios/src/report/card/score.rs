@@ -1,7 +1,7 @@
 //! An operator's score card: the result of each run, and a summary per check category.
 //!
-//! Invariant: if a limit of the test environment stops a run, the operator is not scored as failing to converge.
-//! Violations that were found before the run stopped still count against the operator.
+//! Invariant: the operator is not blamed for limitations of the test environment. A run that such a limitation stops
+//! does not count as a failure to converge. Violations found earlier in that run still count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub struct ScoredRun {
     pub seed: u64,
     /// The first failure in each check category.
     pub wrong: BTreeMap<CheckCategory, String>,
-    /// Why the run is inconclusive about whether the cluster converges. `None` if the run is conclusive.
+    /// Why the run is left out of the convergence score, such as a simulator limitation. `None` if the run counts.
     pub not_judged: Option<String>,
     pub remarks: AdapterNotes,
     /// Faults that were never injected, because the operator behaviour that triggers them did not occur.
@@ -79,7 +79,7 @@ impl ScoreCard {
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
-            unread => format!(". Data could not be read back in {unread} runs"),
+            unread => format!(". In {unread} runs, the data could not be read back to check for loss"),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest = |of: fn(&ScoredRun) -> u64| {
@@ -89,8 +89,8 @@ impl ScoreCard {
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!(". Longest gap between acknowledged writes: {gap}");
-        let overcount = format!(". The status reported too many ready members for up to \
-            {false_for:.1} s");
+        let overcount = format!(". Longest time that the ready member count was too high: \
+         {false_for:.1} s");
         let bad_manners = "the operator left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
@@ -106,7 +106,7 @@ impl ScoreCard {
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
             line(CheckCategory::Status, "inaccurate for too long", &overcount),
             line(CheckCategory::Manners, bad_manners, ""),
-            ("not offered", format!("{skipped} of the scenarios need unsupported features")),
+            ("not offered", format!("{skipped} of the scenarios need features that the operator lacks")),
             ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]
@@ -176,8 +176,7 @@ mod tests {
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
         assert_eq!(
             lines["convergence"],
-            "1 of 3 scenarios converged in every run, 1 in some \
-             runs, 1 in none"
+            "1 of 3 scenarios converged in every run, 1 only in some runs, and 1 in none"
         );
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));

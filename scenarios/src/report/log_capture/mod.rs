@@ -1,7 +1,7 @@
-//! Captures the errors and the plans that the operator in this process logs.
+//! Captures errors and reconcile plans from the operator's log.
 //!
-//! Each thread has its own records, because a simulation runs on one thread. The logs of an operator
-//! in another process are not captured.
+//! Each thread has its own records, because a simulation runs on one thread. Nothing is captured from an operator that
+//! runs in another process.
 
 mod plans;
 
@@ -40,7 +40,8 @@ pub fn captured_errors() -> Vec<String> {
     CAPTURED_ERRORS.with_borrow(Clone::clone)
 }
 
-/// Returns the capture layer, filtered so that other log events are not even formatted.
+/// Returns a `tracing` layer that captures the operator's errors and reconcile plans. All other log events are filtered
+/// out before they are formatted.
 #[must_use]
 pub fn filtered_capture_layer<S>() -> impl Layer<S>
 where

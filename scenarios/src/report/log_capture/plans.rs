@@ -1,4 +1,4 @@
-//! Captures the operator's `planned` log events, and maps API calls to the plans that caused them.
+//! Captures the operator's reconcile decisions (plans) from its log, and finds the plan behind an API call.
 
 use std::{cell::RefCell, collections::VecDeque, fmt};
 
@@ -57,7 +57,7 @@ pub struct LoggedPlan {
 /// The plans that the operator logged between two observations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlans {
-    /// The last plan logged before the earlier observation. The operator may have kept executing it afterwards.
+    /// The last plan that was logged before those in `new`. The operator may still have been executing it.
     pub previous: Option<LoggedPlan>,
     /// The plans logged between the two observations, oldest first.
     pub new: Vec<LoggedPlan>,
@@ -75,7 +75,7 @@ impl LoggedPlans {
         self.previous.iter().filter(|plan| plan.makes_call(call)).collect()
     }
 
-    /// Returns the plans in effect between the two observations: the newly logged ones, or else the last earlier plan.
+    /// Returns the newly logged plans. If there are none, returns the previous plan, which is then still in effect.
     #[must_use]
     pub fn plans_in_effect(&self) -> &[LoggedPlan] {
         if self.new.is_empty() { self.previous.as_slice() } else { &self.new }

@@ -1,4 +1,5 @@
-//! Plain data types shared by the runner, the worlds and the output formats: a run's request, events and outcome.
+//! Plain data types for the inputs, progress events and outcome of a run. The runner, the test environments and the
+//! output formats share them.
 
 mod event;
 mod outcome;

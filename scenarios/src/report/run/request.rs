@@ -36,7 +36,7 @@ impl WorldKind {
 /// A scenario to run, with its seed and options.
 #[derive(Clone, Debug)]
 pub struct RunRequest {
-    /// The scenario, with the requested etcd version applied.
+    /// The scenario to run. Any override of its etcd version has already been applied.
     pub scenario: Scenario,
     /// The seed from which all randomness is derived.
     pub seed: u64,
@@ -84,7 +84,7 @@ pub struct SoakConfig {
     pub episodes: Arc<dyn EpisodeGenerator>,
 }
 
-/// Generates the episodes of a soak run.
+/// Generates the random scenario steps (episodes) of a soak run.
 pub trait EpisodeGenerator: fmt::Debug + Send + Sync {
     /// Returns an endless sequence of generated scenario steps (episodes) for a soak run on `cluster`.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;

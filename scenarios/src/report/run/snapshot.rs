@@ -20,7 +20,7 @@ pub struct ClusterSnapshot {
     /// Number of ready members according to the status.
     pub ready: u32,
     pub conditions: Vec<Condition>,
-    /// Number of operator writes since the previous snapshot, by call name.
+    /// How often the operator made each mutating API call, such as `MemberAdd`, since the previous snapshot.
     pub writes: BTreeMap<String, u64>,
     /// The reconcile plans logged since the previous snapshot. Empty if the operator runs on another thread.
     pub plans: LoggedPlans,
@@ -68,7 +68,7 @@ impl ClusterSnapshot {
         }
     }
 
-    /// Whether two snapshots are equal, ignoring the time and the plans.
+    /// Whether two snapshots are equal, ignoring their timestamps and the operator's logged reconcile plans.
     #[must_use]
     pub fn has_same_state(&self, other: &Self) -> bool {
         *self == Self { at: self.at, plans: self.plans.clone(), ..other.clone() }

@@ -22,8 +22,8 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long an expectation must look impossible ([`ExpectationProgress::DeadEnd`]) before it is skipped. This must
-/// exceed one minute, because the operator waits that long after quorum loss before it recommends a recovery.
+/// How long to keep polling an expectation that seems impossible to meet, before skipping it. The operator may still
+/// recommend a recovery. It does so only one minute after quorum loss, so this delay must be longer than that.
 const IMPOSSIBLE_CHECK_SKIP_DELAY: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
@@ -168,8 +168,8 @@ impl ScenarioRun<'_> {
         };
         if is_rejected {
             let why = format!(
-                "the operator has not accepted the backup, external cluster or old PVCs that the \
-                 data should come from. The Degraded condition has reason {reason}"
+                "the operator has not accepted its data source (a backup, an external cluster or \
+                 old PVCs). The Degraded condition has reason {reason}"
             );
             return Some(DeadEnd(why));
         }
@@ -215,7 +215,7 @@ impl ScenarioRun<'_> {
         })?;
         Some(format!(
             "only learners still have data. The status recommends restoring the database file \
-             from the volume of {}, but the simulator does not support such a restore",
+             of {}, which the simulator cannot do",
             named.name
         ))
     }
@@ -233,8 +233,8 @@ impl ScenarioRun<'_> {
                 )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
-                    "the etcd version change is waiting for a backup. The backup store in the \
-                     spec does not exist in the simulator"
+                    "changing the etcd version requires a backup, and spec.backup.store names a \
+                     store that does not exist in the simulator"
                         .to_owned(),
                 ),
                 (None, Err(missing)) if is_ready => {
@@ -320,8 +320,8 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
-                    "the nodes lack the resources for the second cluster that this \
-                     check creates"
+                    "this check compares it with a new cluster, and the nodes lack the resources \
+                     to run both"
                         .to_owned(),
                 ));
             }
@@ -363,8 +363,10 @@ fn is_blocked_by_missing_store(cluster: &Value) -> bool {
         && spec_and_status_minor_versions(cluster).is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Returns `Waiting` with a message that the operator is stuck. The message includes the reason of the `Degraded` or
-/// `Progressing` condition but no details, so that failures with the same cause have the same text.
+/// Reports an expectation as still unmet because the operator is stuck.
+///
+/// The text includes only the reason of the `Degraded` or `Progressing` condition, not its message. Failures with the
+/// same cause therefore have the same text.
 fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

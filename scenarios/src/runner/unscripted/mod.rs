@@ -1,8 +1,10 @@
-//! Runs unscripted scenarios, whose actions may overlap in any way. The [oracles](crate::oracles) check the result.
+//! Runs unscripted (randomly generated) scenarios, whose actions may overlap in any way.
 //!
-//! An action that is impossible in the current state is skipped. Test clients keep running through quorum loss. They
-//! stop while a request that may lose writes, such as a restore, is in progress, and then start a new operation
-//! history. One extra client never stops (see `oracles::ledger`), so that writes lost in that gap are still detected.
+//! An action that is impossible in the current state is skipped. The checks in [`crate::oracles`] verify the result.
+//!
+//! Test clients keep running through quorum loss. They stop during operations that may lose writes, such as a restore,
+//! and then restart with an empty request log. One extra client never stops, so that lost writes are still detected
+//! (see `oracles::ledger`).
 
 mod checks;
 mod requests;
@@ -32,7 +34,7 @@ impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
     pub(super) async fn try_user_action(&mut self, action: &UserAction) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
-        self.user.require_simulated_kubernetes("run an unscripted scenario")?;
+        self.user.require_simulated_kubernetes("run a scenario that is marked `unscripted`")?;
         if action.is_kind(&ANNOTATE) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();
@@ -69,7 +71,8 @@ impl ScenarioRun<'_> {
         self.observe().await
     }
 
-    /// Runs `action` and returns whether it succeeded. On a Kubernetes or etcd error, records `description` as skipped.
+    /// Runs `action` and returns whether it succeeded. A Kubernetes or etcd error does not fail the run. Instead, the
+    /// action is reported as skipped, under the given `description`.
     async fn try_action_or_record_skip(
         &mut self,
         description: &impl ToString,
@@ -109,7 +112,8 @@ impl ScenarioRun<'_> {
         Ok(violations)
     }
 
-    /// Acts as a user who follows the status: runs the command that a condition recommends, after the configured delay.
+    /// Runs the `kubectl` command that a status condition recommends, as a user would. Does nothing until the user's
+    /// configured reaction time has passed.
     pub(super) async fn run_recommended_command(&mut self) -> StepResult {
         let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         let Some(resource) = resource else { return Ok(()) };

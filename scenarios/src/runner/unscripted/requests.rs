@@ -16,8 +16,8 @@ use crate::oracles::{
 };
 
 impl ScenarioRun<'_> {
-    /// Sets an annotation on the EtcdCluster. If the annotation requests a recovery, records which writes must survive.
-    /// `is_recommended` says whether a status condition currently recommends this exact annotation.
+    /// Sets an annotation on the EtcdCluster. If it requests a restore or recovery, records which writes must survive.
+    /// The requirement is stricter if the operator itself recommended the annotation in the status.
     pub(super) async fn annotate_and_track_request(
         &mut self,
         key: &str,
@@ -66,7 +66,9 @@ impl ScenarioRun<'_> {
         self.oracles.requests.add(request);
     }
 
-    /// If the user has just recreated a deleted cluster, records that writes may be lost, and which ones must survive.
+    /// Tells the data-loss check that the user has recreated the cluster, which may lose writes. If the new cluster
+    /// restores a backup, also records the revision that it must reach, if known. Does nothing unless a cluster was
+    /// deleted earlier.
     pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
         if self.cluster_deleted_at.is_none() {
             return Ok(());
@@ -120,8 +122,8 @@ impl ScenarioRun<'_> {
         voters.map(|it| MinSurvivingRevision { revision: it.revision, because }).max()
     }
 
-    /// Returns the revision up to which a restore must keep all writes, if known. `annotation_value` is the `restore` annotation:
-    /// `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
+    /// Returns the revision up to which a restore must keep all writes, if known. The value of the `restore` annotation
+    /// is `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
     async fn min_revision_after_restore(
         &mut self,
         annotation_value: &str,
@@ -140,8 +142,9 @@ impl ScenarioRun<'_> {
             .min_revision_for_restore_to(backup.and_then(|it| it["status"]["revision"].as_i64())))
     }
 
-    /// Returns the requirement that a restore to `revision` keeps every write up to that revision. Returns `None` if
-    /// the cluster has had a quorum recovery: etcd then reuses revision numbers, so they no longer identify writes.
+    /// Returns the target `revision` of a restore as the revision up to which all writes must survive.
+    ///
+    /// Returns `None` after a quorum recovery, because etcd then reuses revision numbers for different writes.
     fn min_revision_for_restore_to(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
@@ -154,7 +157,7 @@ impl ScenarioRun<'_> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;
         let is_intact = uid == oracles.lineage.uid && !oracles.is_damaged;
-        let because = "the volumes had revision";
+        let because = "those volumes held every write up to revision";
         is_intact.then_some(MinSurvivingRevision { revision: last.revision, because })
     }
 }

@@ -17,7 +17,8 @@ use crate::oracles::{
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
 
-/// How long after reporting `RestorePending` the operator may still start the restore, according to its docs.
+/// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The value comes from the
+/// operator's documentation.
 const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
@@ -38,7 +39,8 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_restore_possible: bool,
     /// The time at which a restore counts as rejected if the status still reports `RestorePending`.
     restore_deadline: Option<Duration>,
-    /// The newest etcd `(major, minor)` version that any member has run. Older versions cannot restore its backups.
+    /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore a backup that was
+    /// taken with this version.
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
     pub(super) is_at_dead_end: bool,
@@ -62,9 +64,10 @@ impl OracleState {
         self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
     }
 
-    /// Whether the operator has rejected the requested restore. A rejected restore must never start later.
-    /// - If the `Degraded` reason is `RestoreRejected`, the restore counts as rejected immediately.
-    /// - If it is `RestorePending`, it counts after a grace period, or immediately if the target is in the future.
+    /// Whether the operator has rejected the requested restore, which must then never start.
+    ///
+    /// The reason of the `Degraded` condition decides. `RestoreRejected` is always a rejection. `RestorePending`
+    /// becomes one after a grace period. There is no grace period if the target time or revision is in the future.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {
@@ -128,8 +131,8 @@ impl OracleState {
     }
 }
 
-/// Identifies the data that the EtcdCluster `cluster` holds, by UID, etcd cluster ID and recovery count. If only the ID
-/// or the count differs from `previous`, a restore or quorum recovery has happened, and `now` is recorded as its time.
+/// Reads the identity of an EtcdCluster's data: its UID, etcd cluster ID and quorum recovery count. Returns `None`
+/// while the status has no cluster ID.
 fn data_lineage_from_status(
     cluster: &Value,
     previous: &DataLineage,
@@ -142,6 +145,7 @@ fn data_lineage_from_status(
         since: previous.since,
     };
     if lineage != *previous {
+        // If the UID is unchanged, a restore or quorum recovery has just happened.
         lineage.since = (lineage.uid == previous.uid).then_some(now);
     }
     Some(lineage)

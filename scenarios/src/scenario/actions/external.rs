@@ -23,9 +23,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. If the object is a \
-        ResourceQuota, it requires every pod to have a memory limit. If it is a LimitRange, it \
-        requires every PVC to request at least 5 GiB",
+    meaning: "the user creates an object that the operator does not own. Two kinds also \
+        restrict the namespace: a ResourceQuota requires a memory limit on every pod, and a \
+        LimitRange requires at least 5 GiB per PVC",
     tell: |state, it| {
         if let Some(own) = it.user_object() {
             let why = format!("a {own} already exists at this point");
@@ -83,7 +83,8 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-/// Defaults for actions that change the CA. Members restart twice: at the change, and once the new CA is trusted.
+/// Defaults for actions that change the CA. They record that members may restart later in the scenario: once for the
+/// change itself, and again when the new CA is trusted.
 pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
@@ -95,8 +96,8 @@ pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
 
 static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
     words: "install cert-manager with a CA issuer",
-    meaning: "the user creates a cert-manager Issuer named `company`, but does not configure the \
-         cluster to use it",
+    meaning: "the user installs cert-manager (in the simulator only) and creates an Issuer named \
+        `company`. The cluster does not use the Issuer yet",
     tell: |_, _| Ok(()),
     act: |user, _, _| Box::pin(user.install_issuer()),
     ..ACTION_DEFAULTS
@@ -191,8 +192,8 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 
 pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
     words: "remove the external members",
-    meaning: "the user ensures that the external members will not be restarted, then approves their \
-         removal",
+    meaning: "the user orphans the external members' pods, so that nothing recreates them, then \
+        approves the removal of those members from etcd",
     tell: |state, _| {
         state.require_cluster()?;
         let why = "there are no external members to remove at this point, because the cluster \
