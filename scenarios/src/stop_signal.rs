@@ -23,8 +23,10 @@ pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 /// A process killed by signal N has the shell exit code 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
-/// Stop signals that arrive within this period count as one. Otherwise the `timeout` command would force an immediate
-/// exit, because it signals both the process and its process group.
+/// How long after the first stop signal further signals are ignored as duplicates.
+///
+/// A second signal normally forces an immediate exit. But `timeout(1)` sends its signal twice: once to the process and
+/// once to the process group.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The number of the first signal received, or 0 if there was none.

@@ -1,5 +1,8 @@
-//! Tracks the cluster state that a scenario's lines imply, while the scenario is parsed or generated. Rejects a line
-//! that is invalid in that state, such as scaling before creation. Each `ActionDefinition` holds its own rule.
+//! Checks that each line of a scenario is valid after the lines before it. For example, a cluster cannot be scaled
+//! before it is created.
+//!
+//! The parser and the scenario generator both track a [`ScenarioState`] for this purpose. The preconditions of each
+//! action are in its `ActionDefinition`.
 //!
 //! Invariant: a line is rejected only if it would fail both in simulation and on a real cluster.
 
@@ -30,7 +33,8 @@ pub struct ScenarioState {
     traffic: bool,
     /// Desired member count, or `None` while the cluster does not exist.
     pub size: Option<u32>,
-    /// The smallest desired member count since the last `expect N members within ...` line, or since the start.
+    /// The smallest size that the cluster may have while it is being resized. This is the lowest desired size since the
+    /// scenario last waited with `expect N members within ...`, or since the start.
     pub least: u32,
     pub version: EtcdVersion,
     /// Desired volume size in GiB.
@@ -42,10 +46,11 @@ pub struct ScenarioState {
     pub elsewhere: Option<u32>,
     /// Whether the cluster has joined an external etcd cluster whose original members are still part of it.
     pub guest: bool,
-    /// Whether the external cluster has TLS with a CA of its own.
+    /// Whether the scenario has started an etcd cluster outside the operator's control that uses TLS with its own CA.
     pub has_external_tls: bool,
     pub paused: bool,
-    /// Whether the scenario has run `save the approval command`, which `run the saved approval command` requires.
+    /// Whether the simulated user has saved an approval command to run later. This is the `kubectl annotate` command
+    /// that a status condition asks the user to run.
     pub noted: bool,
     /// A backup was requested.
     pub backed_up: bool,
@@ -59,13 +64,15 @@ pub struct ScenarioState {
     pub own: Vec<UserObject>,
     /// Whether the scenario's EtcdUser exists: `Some(false)` after it was deleted, and `None` before it is created.
     pub tenant: Option<bool>,
-    /// Whether a ResourceQuota allows only as many pods as there are members, so that no extra pod can be created.
+    /// Whether a ResourceQuota blocks extra pods. The quota's pod limit equals the number of members.
     pub fits: bool,
     /// Whether the user has deleted all member PVCs. Each PVC then disappears, with its data, when its pod is deleted.
     pub claims_go: bool,
-    /// Whether an action has changed the cluster's CA. Members may then restart at any later point in the scenario.
+    /// Whether an action has changed the cluster's CA. Members must then restart to load new certificates, which may
+    /// happen at any later point in the scenario.
     pub awaits_signer: bool,
-    /// Whether the scenario has the `unscripted` line. Some actions and expectations are valid only with that line.
+    /// Whether the scenario is in `unscripted` mode, where actions may overlap in any order. Some actions and
+    /// expectations are valid only in this mode.
     pub unscripted: bool,
 }
 
@@ -156,12 +163,14 @@ impl ScenarioState {
         self.size.ok_or_else(|| {
             let what = if self.created { "was deleted before" } else { "is not created yet at" };
             let fix = if self.created { "" } else { ": add `create the cluster` first" };
-            format!("the cluster {what} this point{fix}")
+            format!("this line needs the cluster, but the cluster {what} this point{fix}")
         })
     }
 
     pub(super) fn require_no_cluster(&self) -> Result<(), String> {
-        require_or_error(self.size.is_none(), "the cluster already exists at this point")
+        let why = "the cluster already exists at this point. This line is valid only before the \
+             cluster is created or after it is deleted";
+        require_or_error(self.size.is_none(), why)
     }
 
     pub(super) fn require_second_cluster(&self) -> Result<u32, String> {
@@ -236,14 +245,16 @@ impl ScenarioState {
             }
             OwnUntouched => require_or_error(
                 !self.own.is_empty(),
-                "this line has nothing to check, because the user owns no objects at this point. \
+                "this line checks that the operator leaves user-created objects unchanged, but \
+                 the user owns no objects at this point. \
                  Create one first with a line such as `a ConfigMap named NAME exists`",
             ),
             NoViolation => Ok(()),
         }
     }
 
-    /// Checks that an earlier scenario line requested the backup, restore or restore test that `expectation` is about.
+    /// Checks that earlier scenario lines make a backup or restore expectation possible. For example, a scenario must
+    /// request a backup before it expects one to complete.
     fn validate_backup_expectation(&mut self, expectation: &Expectation) -> Result<(), String> {
         use Expectation::*;
         match expectation {
@@ -278,14 +289,16 @@ impl ScenarioState {
         }
     }
 
-    /// Checks that `count` is the desired size and the cluster is neither paused nor joined to external members.
+    /// Checks that a scenario line may expect `count` members. `count` must be the desired size, and the cluster must
+    /// not be paused. Unless `count` is 0, the cluster must also have no external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
         let why = format!("this line expects size {count}, but the cluster's desired size is \
             {size} at this point");
         require_or_error(count == size, &why)?;
         require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
-        let why = "the cluster still has external members at this point: add `remove the external members` first";
+        let why = "this line expects a cluster size, but the cluster still has members that the \
+             operator does not manage: add `remove the external members` first";
         require_or_error(!self.guest || size == 0, why)
     }
 

@@ -61,7 +61,8 @@ pub(super) fn syntax_diagnostic(
     diagnostic
 }
 
-/// Rewrites `diagnostic` for a line whose first `word` is unknown: suggests a keyword, and lists only its patterns.
+/// Changes `diagnostic` to say that a line cannot start with `word`. If a similar keyword exists, suggests that keyword
+/// and the line patterns that start with it.
 fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
     word: &str,
@@ -72,11 +73,11 @@ fn explain_unknown_keyword(
     let is_mark = !typed.contains(char::is_alphabetic);
     let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
     let meant = meant.map(|(begin, _)| *begin).or(closest_keyword).filter(|_| !is_mark);
-    diagnostic.message = format!("a line cannot start with `{word}` here");
+    diagnostic.message = format!("a line cannot start with `{word}` in this part of the file");
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),
-        None => "`scenarios language` lists every sentence that a scenario may contain".to_owned(),
+        None => "to list all valid scenario lines, run `scenarios language`".to_owned(),
     });
     let here = canonical_sentences().filter(|sentence| sentence.places.contains(&section));
     let is_meant = |line: &String| meant.is_some_and(|meant| line.starts_with(meant));
@@ -92,7 +93,7 @@ fn join_alternatives(expected: &[String]) -> String {
     }
 }
 
-/// Returns the sentence patterns that match all of `words` before the error, to show as suggestions.
+/// Returns the valid line patterns to suggest for a syntax error. Each one matches the line up to the error's position.
 fn patterns_matching_until_error(
     words: &[Word],
     mismatch: &SentenceMismatch,

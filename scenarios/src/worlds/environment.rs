@@ -36,7 +36,8 @@ pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
     max.map_or_else(Latency::default, |max| Latency { min: max / 5, max })
 }
 
-/// Fails if `environment` has a setting that cannot be applied when running in real time, such as network latency.
+/// Fails if `environment` has a setting that `--world process` or `--world serve` cannot apply. For example, network
+/// latency can be set only with `--world sim`.
 #[cfg(target_os = "linux")]
 pub(super) fn check_real_time_support(
     world_name: &str,

@@ -25,7 +25,8 @@ struct InProcessOperator {
     operator: Operator,
     world: World,
     held_down: Arc<AtomicBool>,
-    /// Background tasks that restart the operator and simulate a deliberately injected bug. Aborted on drop.
+    /// Background tasks, aborted on drop. One restarts the operator after each kill. If the run injects a bug into the
+    /// operator, another may perform that bug's harmful actions.
     _tasks: JoinSet<()>,
 }
 

@@ -1,7 +1,8 @@
 //! Selects and prepares the "world" that a scenario runs in: simulated, partly real, or a real Kubernetes cluster.
 //!
-//! Each world has its own module: [`sim`], `serve`, `process` and `kube`. Each world keeps its own clock and reports
-//! events as they happen. The `World` trait is implemented in the modules `simulated` and `kube/world`.
+//! Each value of `--world` has a module: [`sim`], `serve`, `process` and `kube`. A world provides the run's clock, and
+//! reports events as they happen. The first three share the `World` implementation in `simulated`. The one for real
+//! clusters is in `kube/world`.
 
 mod environment;
 mod in_process_operator;
@@ -61,7 +62,10 @@ pub enum PreparedWorld {
     },
 }
 
-/// The result of preparing to run scenarios. If a sandbox was needed, a child process has already run them in it.
+/// The result of [`prepare_world`]: either an environment to run scenarios in, or an exit code.
+///
+/// Some environments need a sandbox. Preparing one reruns the whole command in a sandboxed child process, so the parent
+/// gets only the child's exit code.
 #[derive(Debug)]
 pub enum PrepareOutcome {
     /// The environment is ready, and the current process should run the scenarios in it.
@@ -112,8 +116,8 @@ fn prepare_process(etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetu
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
-/// Prepares the `serve` or `process` world for a third-party operator that a shell command starts. As with
-/// [`prepare_world`], call it before starting any thread.
+/// Prepares `--world serve` or `--world process` for testing a third-party operator. `operator` is the shell command
+/// that starts the operator. As with [`prepare_world`], call this before starting any thread.
 ///
 /// # Errors
 ///
@@ -168,7 +172,8 @@ fn prepare_process(_etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSet
 }
 
 impl PreparedWorld {
-    /// Returns the etcd binary's version if pods run real etcd processes, or `None` if scenarios may use any version.
+    /// Returns the only etcd version that this world can run, or `None` if there is no such limit. `--world process` is
+    /// limited to the version of its local etcd binary.
     ///
     /// # Errors
     ///

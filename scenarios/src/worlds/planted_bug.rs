@@ -9,7 +9,8 @@ use tokio::task::JoinSet;
 
 use crate::report::run::RunRequest;
 
-/// Spawns the background task that acts out the deliberate operator bug in `request`. Not every bug needs a task.
+/// Spawns a task that simulates an operator bug by taking harmful actions, such as deleting a PVC. Returns an empty set
+/// unless `request` injects a bug of that kind.
 pub(super) fn spawn_planted_bug_tasks(
     world: &World,
     request: &RunRequest,

@@ -21,7 +21,8 @@ use super::{
 };
 use crate::report::run::RunRequest;
 
-/// The leader election Lease's namespace. It differs from the scenario's, where the Lease would be reported as leaked.
+/// The namespace of the leader election Lease. The Lease is kept out of the scenario's namespace, so that the check for
+/// leftover objects does not report it.
 pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 

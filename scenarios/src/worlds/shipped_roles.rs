@@ -20,7 +20,8 @@ pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError
     enforced.map_err(|why| world_setup_error("install the operator's RBAC roles", why))
 }
 
-/// Describes a request that RBAC has denied. The run must fail even if the operator tolerates the error.
+/// Returns a failure message if RBAC has denied one of the operator's requests. A missing permission must fail the run,
+/// even if the operator tolerates the error.
 pub(super) fn describe_rbac_denial(world: &World) -> Option<String> {
     let denial = world.with_api_server_state(|api| api.rbac_denials().first().cloned())?;
     Some(format!("the RBAC roles in kind-config/operator lack a permission: {denial}"))

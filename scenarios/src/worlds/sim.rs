@@ -26,7 +26,7 @@ use crate::report::{
 ///
 /// # Errors
 ///
-/// Fails if the run would not be deterministic or the world cannot start.
+/// Fails if the simulator cannot guarantee a deterministic run, or if a simulated component cannot start.
 pub fn run(
     request: &RunRequest,
     events: EventSink<'_>,

@@ -1,8 +1,12 @@
-//! Implements [`World`], the environment that a scenario runs in, on the simulated Kubernetes. The `sim`, `serve` and
-//! `process` run modes share this module, so it must work in both simulated and real time.
+//! Runs a scenario's actions and faults on simulated Kubernetes, by implementing [`World`].
 //!
-//! Invariants: the operator and the simulated user run on separate hosts. Call statistics include only the operator's
-//! calls. A killed operator restarts automatically. Ending a fault undoes the fault's changes.
+//! This code must work both in simulated time (`--world sim`) and in real time (`--world serve` and `--world process`).
+//!
+//! Invariants:
+//! - The operator and the test's clients run on separate simulated hosts.
+//! - API call counts include only the operator's calls.
+//! - A killed operator restarts automatically.
+//! - Ending a fault undoes the fault's changes.
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
@@ -48,8 +52,10 @@ const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
-/// Starts the operator and the simulated user, then runs the scenario. The result's `trace_hash` is left for the caller
-/// to set, because only the caller knows whether the run is deterministic.
+/// Starts the operator and the simulated user, then runs the scenario.
+///
+/// The returned `trace_hash` is always `None`. The hash is useful only for deterministic runs, so the caller sets it
+/// for those.
 ///
 /// # Errors
 ///
@@ -89,13 +95,13 @@ fn format_trace(world: &Kubernetes) -> Vec<String> {
     texts.collect()
 }
 
-/// A simulated Kubernetes with a running operator and a host for the simulated user.
+/// The environment of one scenario run: simulated Kubernetes, the operator under test, and the test's own API client.
 struct SimulatedWorld {
     kubernetes: Kubernetes,
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// Receives the simulated user's call counts, so that they do not mix with the operator's. Nothing reads it.
+    /// A throwaway counter for the test's own API calls, which keeps them out of the operator's call counts.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,
@@ -136,7 +142,7 @@ impl SimulatedWorld {
         let counter = CallCounter::default();
         let kube = kubernetes.client_with_own_api_server(host, "user", &counter).await;
         let kube =
-            kube.map_err(|error| world_setup_error("create the user's Kubernetes client", error))?;
+            kube.map_err(|error| world_setup_error("create the test's Kubernetes client", error))?;
         Ok(Self {
             kubernetes,
             seed: Seed(request.seed),
@@ -347,7 +353,7 @@ async fn start_api_server(
         started = kubernetes.start_api_server().await;
     }
     started.map_err(|error| WorldOperationError::Host {
-        doing: "the API server again".to_owned(),
+        doing: "the API server after a fault killed it".to_owned(),
         why: error.to_string(),
     })?;
     if state.lock().api_frozen {

@@ -60,7 +60,8 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays the target pod's traffic with all other pods and with `extra_peers`.
+    /// Drops or delays packets between the fault's target pod and its peers. The peers are the other pods and
+    /// `extra_peers`, such as the operator's host. If the fault names one peer, only that peer is affected.
     pub(super) fn inject_network_fault(
         &self,
         fault: &ActiveFault,

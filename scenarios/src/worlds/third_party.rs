@@ -111,7 +111,7 @@ impl ThirdPartyOperator {
                 }
                 Some(_) if calls.keys().any(|call| call.ends_with(&kind.plural)) => return Ok(()),
                 Some(_) => format!(
-                    "the operator has not requested any {} from the API server. Check that the \
+                    "the operator has sent no API request for the resource `{}`. Check that the \
                      operator uses $KUBECONFIG",
                     kind.plural
                 ),
@@ -142,8 +142,8 @@ fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetup
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the field `cluster` in the adapter file names the kind {expected}, but that kind has no \
-         CRD. The field `install` defines only {}",
+        "the adapter file installs no CRD for the kind in its `cluster` field, {expected}. Its \
+         field `install` defines only {}",
         kinds.join(", ")
     )))
 }

@@ -1,4 +1,4 @@
-//! The variables that are passed to the host's fault injection commands.
+//! Builds the environment variables, such as `$POD` and `$NODE`, for the shell commands that inject faults.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 

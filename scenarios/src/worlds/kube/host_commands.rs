@@ -1,7 +1,8 @@
-//! User-supplied shell commands that inject the faults which the Kubernetes API cannot, such as powering off a node.
+//! Runs the shell commands in the user's `--commands` file. They inject faults that need access to the nodes, such as
+//! powering off a node.
 //!
-//! Only these commands know whether a node is a machine, a container or a namespace. A missing command is reported by
-//! name, and a failed one with the last line of its stderr.
+//! The user supplies the commands because they depend on whether a node is a machine, a container or a Linux namespace.
+//! If a command is missing, the error names it. If a command fails, the error quotes the last line of its stderr.
 //!
 //! The file is a YAML map from command name to a line for `sh`:
 //!

@@ -1,8 +1,13 @@
 //! Support for `--world kube`, which runs scenarios on a real Kubernetes cluster.
 //!
-//! Start with [`KubeOptions`], then `connection` (the API client), `namespace`, `pod_dialer` and `port_forward` (access
-//! to pods), `operator` (the operator under test), [`host_commands`] (fault injection) and `sampler` (status polling).
-//! [`crate::worlds`] combines them.
+//! - [`KubeOptions`]: the command-line options.
+//! - `run`: sets up a run and cleans up after it, using the modules below.
+//! - `connection`: the Kubernetes client.
+//! - `namespace`: the run's namespace.
+//! - `pod_dialer` and `port_forward`: connections to pods.
+//! - `operator`: the operator under test.
+//! - [`host_commands`]: fault injection.
+//! - `sampler`: status polling.
 //!
 //! Invariant: changes outside the run's namespace are reverted at the end, whether the run passes, fails, panics or is
 //! interrupted.

@@ -31,7 +31,7 @@ pub(crate) struct RunNamespace {
 }
 
 impl RunNamespace {
-    /// Uses the existing namespace `existing_name`, or creates a temporary one if that is `None`.
+    /// Uses the namespace `existing_name`, or creates a temporary one if that is `None`.
     pub(crate) async fn use_existing_or_create_temp(
         kube: &Client,
         existing_name: Option<&str>,
@@ -76,8 +76,10 @@ impl RunNamespace {
         Err(WorldSetupError(format!("cannot run the scenario in namespace {}: {why}", self.name)))
     }
 
-    /// Deletes what the run created and waits until it is gone. This includes the PVCs of `cluster` and of the objects
-    /// named in `pvc_owners`.
+    /// Deletes the run's Kubernetes objects.
+    ///
+    /// A temporary namespace is deleted entirely. Otherwise, this deletes the EtcdCluster `cluster`, and each new PVC
+    /// that is named after `cluster` or an entry of `pvc_owners`. Waits until the namespace or the EtcdCluster is gone.
     ///
     /// # Errors
     ///

@@ -47,7 +47,7 @@ pub enum OperatorChoice {
     /// An operator that is already running in the cluster.
     #[default]
     Deployed,
-    /// This build's operator, in this process.
+    /// The operator that is compiled into this binary, run in this process.
     InProcess,
     /// An operator executable, run as a child process.
     Program(PathBuf),

@@ -211,8 +211,10 @@ fn ready_addresses(slice: &EndpointSlice) -> Vec<SocketAddr> {
     addresses.filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port))).collect()
 }
 
-/// Detects whether this machine can reach pod IPs directly, by connecting to `pod`. Only a reply from etcd or a refused
-/// connection proves that it can. A completed TCP handshake does not, because some gateways accept every connection.
+/// Detects whether pods are reachable directly or need port forwarding, by connecting to `pod`.
+///
+/// The pod counts as reachable if etcd replies or the connection is refused. A TCP handshake alone is not enough,
+/// because some gateways accept every connection.
 async fn detect_access_mode(pod: SocketAddr) -> PodAccessMode {
     match timeout(CONNECT_TIMEOUT, TcpStream::connect(pod)).await {
         Ok(Ok(_)) if is_etcd_responding(pod).await || serves_metrics(pod).await => {

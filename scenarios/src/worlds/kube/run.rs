@@ -174,7 +174,8 @@ async fn run_scenario(
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
-/// Summarizes the status samples, and how the pods were reached.
+/// Returns a timeline message about how often the EtcdCluster status was polled, and how accurate it was. The message
+/// also says whether connections to pods used port forwarding.
 fn describe_sampling_results(world: &KubeWorld) -> String {
     let found = world.sampler.results();
     let mode = match world.dialer.access_mode() {
@@ -183,16 +184,16 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
         None => "no pod was reached",
     };
     format!(
-        "the test sampled the EtcdCluster status {} times, not counting {} failed attempts. The \
-         status reported more ready replicas than running pods for at most {} ms at a time. During \
-         the run, {mode}",
+        "polled the EtcdCluster status: {} reads succeeded and {} failed. Longest time that \
+         readyReplicas exceeded the number of running pods: {} ms. During the run, {mode}",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),
     )
 }
 
-/// Waits for SIGINT or SIGTERM and sets `interrupted`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second signal.
+/// Waits for SIGINT or SIGTERM and sets `interrupted`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second
+/// signal.
 async fn wait_for_interrupt(signals: &mut SignalListener, interrupted: &AtomicBool) {
     signals.next().await;
     interrupted.store(true, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Checks that `status.readyReplicas` stays accurate. A background task reads the EtcdCluster and its pods five times a
 //! second, and applies [`ReadyCountIsAccurate`] to each sample.
 //!
-//! Invariant: time during which the status could not be read never counts towards a violation.
+//! A failed read resets the check, so an API server outage does not count as time with an inaccurate status.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The [`World`] implementation for a real Kubernetes cluster. Most faults run shell commands from `--commands`.
+//! Runs a scenario's actions and faults on a real Kubernetes cluster, by implementing [`World`]. Most faults are
+//! injected by shell commands from the user's `--commands` file.
 //!
 //! Invariants: a fault starts only if the command that undoes it is defined. The operator's API calls are counted only
 //! if the operator runs in this process.
@@ -38,7 +39,7 @@ use super::{
     sampler::StatusSampler,
 };
 
-/// How long requests to the API server may keep failing before an observation fails.
+/// How long the test retries its own Kubernetes requests before it fails the run.
 const API_RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs scenario actions and faults against a real Kubernetes cluster, acting as a user on this machine.
@@ -109,8 +110,8 @@ impl KubeWorld {
         env
     }
 
-    /// Returns the IPs to block in order to isolate the member whose IP is `member_ip`. These are the IPs of the other pods
-    /// in the namespace, of the operator, and of this machine.
+    /// Returns the IPs to block in order to isolate the member at `member_ip`. These are the IPs of the other pods in
+    /// the namespace, of the operator, and of this machine.
     fn ips_to_block_for_partition(&self, member_ip: IpAddr) -> Vec<IpAddr> {
         let addresses = self.dialer.pod_uids_and_ips();
         let mut peers: Vec<IpAddr> = addresses.iter().map(|(_, address)| *address).collect();
@@ -183,8 +184,8 @@ impl World for KubeWorld {
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
-        interceptor.ok_or_else(|| unsupported_error(". The test can intercept the operator's \
-             requests only with --operator in-process"))
+        interceptor.ok_or_else(|| unsupported_error(". The test must intercept the operator's \
+             requests to do so. Pass --operator in-process"))
     }
 
     async fn kill_operator(&self) -> WorldResult {
@@ -267,8 +268,8 @@ impl World for KubeWorld {
             .await
     }
 
-    /// Powers off a node and deletes its Node object. The machine is powered on again at the end of the run, and its
-    /// kubelet re-registers it.
+    /// Powers off a node and deletes its Node object. At the end of the run, the node is powered on again and its
+    /// kubelet recreates the Node object.
     async fn remove_node(&self, fault: &ActiveFault) -> WorldResult {
         self.power(fault, NodePowerState::Off).await?;
         let nodes: Api<Node> = Api::all(self.kube.clone());

@@ -8,7 +8,8 @@ use std::{
     net::Ipv4Addr,
 };
 
-/// The default gateway of every pod. The rest of 10.244.255.0/24 is reserved for hosts inside this test process.
+/// The default gateway of every pod. The rest of 10.244.255.0/24 is reserved for the API server, the operator and the
+/// test's clients.
 pub(super) const POD_GATEWAY_IP: Ipv4Addr = Ipv4Addr::new(10, 244, 255, 254);
 
 /// Returns the IPs for components inside the harness process: the API server, the operator and clients.

@@ -1,4 +1,4 @@
-//! Bind mounts from the host into a container's root directory.
+//! Makes host files and directories visible inside a container, using bind mounts.
 
 use std::{
     fs, io,

@@ -30,8 +30,8 @@ impl SimNetworkBridge {
         Self { net: Arc::clone(world.net()), names: world.resolver().clone() }
     }
 
-    /// Creates a network namespace for a real process. In the simulated network, connections from that process appear
-    /// to come from `host`. Forwarding stops when `host` is killed.
+    /// Creates a Linux network namespace whose connections are proxied into the simulated network. There, they appear
+    /// to come from the simulated host `host`. The proxy stops when `host` is killed.
     pub(super) fn create_network_namespace(
         &self,
         host: HostId,

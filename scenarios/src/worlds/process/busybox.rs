@@ -47,15 +47,15 @@ impl Busybox {
         Ok(Self { program, applets: String::from_utf8_lossy(&listed.stdout).into_owned() })
     }
 
-    /// Returns a container image for `world` that runs busybox.
+    /// Returns a simulated container image that runs scripts with the host's busybox. The scripts run in `sandbox`, and
+    /// are connected to the simulated network of `world`.
     #[must_use]
     pub fn image(&self, sandbox: &NamespaceSandbox, world: &World) -> Box<dyn Images> {
         let (disk, bridges) = (sandbox.tmpfs_dir().to_owned(), SimNetworkBridge::from_world(world));
         Box::new(BusyboxImage { busybox: self.clone(), disk, bridges })
     }
 
-    /// Writes the container's root filesystem under `root`. It reuses the etcd image's layout, with busybox mounted in
-    /// place of etcd. Commands such as `/bin/sh` are therefore symlinks to `ETCD_PATH`.
+    /// Writes the root filesystem of a busybox container under `root`.
     fn write_root_filesystem(&self, root: &Path, spec: &ContainerLaunchSpec) -> io::Result<()> {
         image::write_image_files(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
@@ -67,14 +67,15 @@ impl Busybox {
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;
         }
+        // The container reuses the etcd image's layout, so busybox is mounted at `ETCD_PATH`. Link each applet to it.
         self.applets.lines().try_for_each(|it| symlink(image::ETCD_PATH, root.join("bin").join(it)))
     }
 }
 
 fn host_path_rejecting_dotdot(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
-        return Err(io::Error::other(format!("not modelled: a container path that contains `..` \
-             ({path})")));
+        return Err(io::Error::other(format!("not modelled: the simulator does not support `..` in \
+             the container path {path}")));
     }
     Ok(path_under_container_root(root, path))
 }
@@ -129,7 +130,7 @@ struct ScriptProcess {
     task: OneShotProcess,
     process: container::Process,
     root: TempDir,
-    /// Mount paths of the pod's scratch volumes.
+    /// Mount paths of the volumes from which the script's output files are collected.
     scratch: Vec<String>,
 }
 

@@ -1,7 +1,8 @@
 //! Starts, monitors and signals one process in a pod's namespaces, and captures its output.
 //!
-//! Invariants: the process is PID 1 of its own PID namespace, as in a real container. This matters because etcd exits
-//! differently as PID 1. Once the process has been reaped, its PID is never used again.
+//! Invariants:
+//! - The process is PID 1 of its own PID namespace, as in a real container. etcd's exit behaviour depends on this.
+//! - No signal is sent after the process has been reaped, because another process may have its PID by then.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -196,11 +197,12 @@ impl Process {
         }
     }
 
-    /// Waits for the process to exit and returns its exit code. Forgets the PID before the kernel can reuse it.
+    /// Waits for the process to exit and returns its exit code.
     fn reap(&self, mut child: Child, pid: Pid) -> i32 {
         // Other errors are permanent. For example, nix returns `EINVAL` if a real-time signal killed the process.
         let exited = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while waitid(Id::Pid(pid), exited) == Err(Errno::EINTR) {}
+        // Clear the PID before reaping. Afterwards the kernel may reuse it, and a signal could hit another process.
         self.0.lock().pid = None;
         let status = child.wait().ok();
         let of_signal = |status: std::process::ExitStatus| status.signal().map(|it| 128 + it);

@@ -13,7 +13,7 @@ use super::{
 };
 
 #[derive(Debug, thiserror::Error)]
-#[error("pod {namespace}/{name} is not running on any node")]
+#[error("cannot inject or undo the fault: pod {namespace}/{name} is not running on any node")]
 pub struct NoSuchPod {
     namespace: String,
     name: String,
@@ -25,7 +25,7 @@ impl From<NoSuchPod> for io::Error {
     }
 }
 
-/// Injects faults into the pods of one runtime. Pods are identified by namespace and name.
+/// Injects faults into pods that run as real processes. Pods are identified by namespace and name.
 #[derive(Clone)]
 pub struct ProcessFaultInjector {
     pods: Arc<Mutex<PodRegistry>>,

@@ -1,6 +1,6 @@
 //! Emulates the official etcd image with an etcd executable from this machine.
 //!
-//! Invariants: the executable's version exactly matches the image tag.
+//! An image can be pulled only if a local executable has exactly the version in the image's tag.
 
 use std::{
     fs, io,
@@ -19,7 +19,7 @@ pub(super) const ETCD_PATH: &str = "/usr/local/bin/etcd";
 
 pub(super) const WORKING_DIR: &str = "/var/lib/etcd/";
 
-/// Default environment of the image. The container's `env` overrides it.
+/// The environment variables that the etcd image sets. A container's `env` overrides them.
 pub(super) const DEFAULT_ENV: [(&str, &str); 2] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"),

@@ -1,8 +1,9 @@
 //! The `process` world's container runtime: pods of the simulated Kubernetes run as real etcd processes.
 //!
-//! [`enter_sandbox`] re-executes the command in private Linux namespaces. There the simulated kubelet uses
-//! [`ProcessRuntime`] to run an [`EtcdBinary`] from the host. [`OperatorProgram`] and [`Busybox`] are real processes
-//! that reach the simulated network through a `bridge`.
+//! - [`enter_sandbox`] re-executes the current command in private Linux namespaces.
+//! - [`ProcessRuntime`] starts containers there for the simulated kubelet. Each runs an [`EtcdBinary`] from the host.
+//! - [`OperatorProgram`] runs an operator executable, and [`Busybox`] runs shell scripts. The `bridge` module proxies
+//!   their connections into the simulated network.
 //!
 //! Invariants: a run leaves no process, mount, interface or file behind, however it ends.
 

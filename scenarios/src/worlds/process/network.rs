@@ -104,7 +104,8 @@ pub(super) fn create_pod_network(interface_suffix: u64, ip: Ipv4Addr) -> io::Res
     Ok(PodNetwork { namespace, link, ip })
 }
 
-/// Creates a network namespace in which all of 10.0.0.0/8 is on loopback, and calls `listen` there to open sockets.
+/// Creates a network namespace that routes all of 10.0.0.0/8 to loopback. A local socket can then accept connections to
+/// any pod or Service IP. Calls `listen` inside the namespace to open such sockets.
 pub(super) fn create_loopback_namespace<T: Send>(
     listen: impl FnOnce() -> io::Result<T> + Send,
 ) -> io::Result<(OwnedFd, T)> {
@@ -174,8 +175,10 @@ fn with_netlink<T: Send>(
     })
 }
 
-/// Runs `work` on a temporary thread, so that it can switch namespaces without affecting the caller's thread. This also
-/// works if the caller is inside an async runtime. A call takes about a millisecond.
+/// Runs `work` on a temporary thread and waits for the result. `work` can therefore enter a Linux namespace without
+/// moving the caller's thread into it.
+///
+/// May be called inside an async runtime. A call takes about a millisecond.
 fn run_on_new_thread<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let worker = thread::Builder::new().name("network".into()).spawn_scoped(scope, work)?;

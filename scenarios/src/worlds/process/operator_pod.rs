@@ -1,6 +1,8 @@
-//! Runs an external operator executable in a pod-like environment on the host's filesystem.
+//! Runs an operator executable as if it were in a pod, with its own namespaces, service account files and cluster DNS.
+//! Unlike a real pod, the process sees the host's filesystem.
 //!
-//! Only `PATH` and `HOME` are inherited, so the operator cannot pick up a proxy or another cluster's kubeconfig.
+//! The process inherits only the environment variables `PATH` and `HOME`. This keeps the user's proxy settings and
+//! `KUBECONFIG` from reaching the operator.
 
 use std::{
     collections::BTreeMap,
@@ -34,7 +36,8 @@ pub(super) struct OperatorPod {
 }
 
 impl OperatorPod {
-    /// Starts the operator. Call this on a dedicated thread, which stays in the pod's namespaces afterwards.
+    /// Starts the operator. This permanently moves the calling thread into the pod's Linux namespaces, so call it on a
+    /// dedicated thread.
     pub(super) fn spawn(
         self,
         network: &OwnedFd,

@@ -69,7 +69,8 @@ struct SupervisorState {
     process: Option<KillOnDrop>,
     is_paused: bool,
     was_killed: bool,
-    /// The time of the last kill, and the operator's write count then. A higher count means the operator has resumed.
+    /// When the operator was last killed, and how many write requests it had sent by then. Any further write shows that
+    /// the restarted operator is active again.
     last_kill: Option<(Instant, u64)>,
     crash: Option<String>,
 }

@@ -21,11 +21,10 @@ pub enum SandboxError {
     )]
     TooLate,
     /// The command could not be re-executed inside the namespaces.
-    #[error("failed to re-execute this command inside its namespaces: {source}")]
+    #[error("failed to re-execute this command in the test sandbox (private Linux namespaces): {source}")]
     Start { source: io::Error },
     /// The parent process that supervises the sandbox has already exited, so nothing would clean up after the run.
-    #[error("failed to set up the Linux namespaces for the test: the parent process that would \
-         clean them up has exited")]
+    #[error("failed to set up the test sandbox: the parent process exited during startup")]
     Orphan,
 }
 

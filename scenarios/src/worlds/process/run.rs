@@ -61,7 +61,7 @@ pub fn run(
 
 const MAX_TRACE_LINES: usize = 1_000_000;
 
-/// Starts a simulated Kubernetes whose pods run the real etcd `etcd_binary`. Only one may run in `sandbox` at a time.
+/// Starts a simulated Kubernetes cluster whose pods run `etcd_binary`. `sandbox` can hold only one cluster at a time.
 async fn start_world(
     sandbox: &NamespaceSandbox,
     etcd_binary: &EtcdBinary,
@@ -83,8 +83,8 @@ async fn start_world(
     let world = World::start(options, platform, runtime).await?;
     let faults = faults.ok_or_else(|| {
         io::Error::other(
-            "the simulated Kubernetes cluster did not create a container \
-             runtime",
+            "the simulated Kubernetes cluster did not create a container runtime. This is a bug \
+             in the simulator",
         )
     })?;
     Ok((world, faults))

@@ -81,10 +81,10 @@ impl ContainerEventQueue {
 }
 
 impl ProcessRuntime {
-    /// Creates a runtime with no pods. Container output goes to `trace`. `wake` is notified whenever a container exits
-    /// or a probe finishes.
+    /// Creates a container runtime with no pods. Container output is logged to `trace`. `wake` is notified whenever a
+    /// container exits or a probe finishes.
     ///
-    /// Only one `ProcessRuntime` may exist at a time. Call this inside the tokio runtime that should run the probes.
+    /// Only one `ProcessRuntime` may exist at a time. Container probes run on the caller's Tokio runtime.
     #[must_use]
     pub fn new(
         sandbox: &NamespaceSandbox,
@@ -283,8 +283,10 @@ impl Pod {
         self.containers.values().map(|it| &it.process).filter(|process| process.is_running())
     }
 
-    /// Creates a container's root filesystem. Returns the container's spec, and a map from the mount path of each
-    /// ConfigMap or Secret volume to its directory on the host.
+    /// Creates a container's root filesystem and volume directories.
+    ///
+    /// Returns the spec for starting the container. Also returns the host directories of its ConfigMap and Secret
+    /// volumes, keyed by mount path.
     fn prepare_container(
         &self,
         id: ContainerId,

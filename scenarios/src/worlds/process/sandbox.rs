@@ -1,4 +1,5 @@
-//! Sets up the private Linux namespaces in which a scenario runs: a tmpfs, the pod network and DNS.
+//! Sets up a tmpfs, the pod network and DNS inside the sandbox. The sandbox is the set of private Linux namespaces in
+//! which a scenario runs.
 //!
 //! Invariants: code that holds a [`NamespaceSandbox`] can mount, create interfaces and start pods without affecting the
 //! host. All files under [`NamespaceSandbox::tmpfs_dir`] disappear when the run ends.
@@ -65,7 +66,7 @@ impl NamespaceSandbox {
 /// Asks the kernel to kill this process when `supervisor`, its parent process outside the sandbox, dies.
 fn exit_when_supervisor_dies(supervisor: u32) -> Result<(), SandboxError> {
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|errno| {
-        SandboxError::from_failed_step("set the parent-death signal", errno.into())
+        SandboxError::from_failed_step("make the test process exit when its parent does", errno.into())
     })?;
     // The supervisor may have died before the call above, which reparents this process. `getppid` does not work across
     // PID namespaces, so read the host's /proc, which is still mounted.
@@ -86,7 +87,7 @@ fn set_up_sandbox() -> Result<NamespaceSandbox, SandboxError> {
     mount(Some("run"), TMPFS_MOUNT_POINT, Some("tmpfs"), MsFlags::empty(), Some("mode=0755"))
         .map_err(|errno| SandboxError::from_failed_step("mount a tmpfs", errno.into()))?;
     let disk = PathBuf::from(TMPFS_MOUNT_POINT);
-    use_cluster_dns(&disk).map_err(step("use the simulated cluster's DNS"))?;
+    use_cluster_dns(&disk).map_err(step("configure DNS resolution in the test sandbox"))?;
     fs::write("/proc/sys/net/ipv4/ip_forward", "1").map_err(step("enable IP forwarding"))?;
     network::init_sandbox_network().map_err(step("set up the pod network"))?;
     let dns =

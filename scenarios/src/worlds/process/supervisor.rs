@@ -39,7 +39,7 @@ const FORWARDED_SIGNALS: [Signal; 4] =
 pub enum ProcessRole {
     /// The re-executed command, inside the sandbox.
     Inside(NamespaceSandbox),
-    /// The supervisor, after the sandboxed command has exited with this code.
+    /// This process is the supervisor, outside the sandbox. Holds the exit code of the finished sandboxed command.
     Outside(ExitCode),
 }
 
@@ -128,10 +128,10 @@ fn supervise() -> io::Result<ExitCode> {
     }
 }
 
-/// Sends `signal` to the process `pid`, and sets an alarm to kill the process after `KILL_DELAY_SECONDS`. A process
-/// with no handler for `signal` is killed immediately instead. It is PID 1 of its namespace, and Linux does not deliver
-/// a signal to PID 1 unless there is a handler.
+/// Sends `signal` to the sandboxed process, and schedules a `SIGKILL` after `KILL_DELAY_SECONDS`. Kills the process
+/// immediately if it has no handler for `signal`.
 fn terminate_gracefully(pid: Pid, signal: Signal) -> nix::Result<()> {
+    // The process is PID 1 of its namespace, so Linux would discard `signal` unless there is a handler.
     if !has_signal_handler(pid, signal) {
         return kill(pid, Signal::SIGKILL);
     }
@@ -159,8 +159,10 @@ fn spawn_sandboxed() -> io::Result<Child> {
     command.env(SUPERVISOR_PID_ENV, std::process::id().to_string()).spawn()
 }
 
-/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed. A signal
-/// that the supervisor forwarded, such as `SIGTERM`, is reported in place of any `SIGKILL` that followed it.
+/// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed.
+///
+/// `forwarded` takes precedence over the signal that killed the process. For example, a forwarded `SIGTERM` gives 143
+/// even if the process then had to be stopped with `SIGKILL`.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

@@ -36,8 +36,10 @@ pub(crate) struct DeployedOperator {
     restarts: Mutex<BTreeMap<String, i32>>,
 }
 
-/// Finds the operator's Deployment by `label`, and returns the pod API of its namespace and its pod selector. Fails
-/// unless exactly one Deployment matches, so that a fault never deletes the pods of another operator.
+/// Returns a namespaced API client and a label selector for listing the operator's pods. Both are derived from the
+/// Deployment that matches `label`.
+///
+/// Fails unless exactly one Deployment matches, so that a fault never deletes the pods of another operator.
 async fn find_deployment_pod_selector(
     kube: &Client,
     label: &str,
@@ -163,8 +165,10 @@ impl DeployedOperator {
     }
 }
 
-/// Returns the replica count to set on a Deployment. When scaling down, saves the current count in `saved_replicas` and
-/// returns 0. When scaling up, returns the saved count.
+/// Returns the replica count that stops or restarts the operator's Deployment.
+///
+/// - Scaling down returns 0, and saves `current` in `saved_replicas`.
+/// - Scaling up returns the saved count.
 fn save_or_restore_replicas(
     saved_replicas: &mut BTreeMap<String, i32>,
     deployment: String,

@@ -41,7 +41,8 @@ struct InProcessOperatorState {
     dialer: Arc<PodDialer>,
     interceptor: Arc<dyn Interceptor>,
     counter: CallCounter,
-    /// The scenario runner's Tokio runtime. Restarts run on it, because a kill destroys the operator's own runtime.
+    /// The scenario runner's Tokio runtime, which runs the task that restarts the operator. The operator's own runtime
+    /// cannot run that task, because killing the operator shuts its runtime down.
     runner: Handle,
     running: Mutex<Option<Runtime>>,
     /// The reason for the operator's exit, if it stopped unexpectedly.

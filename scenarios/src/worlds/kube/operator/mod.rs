@@ -1,4 +1,5 @@
-//! The operator under test on a real cluster. It is already deployed, or runs in this process or as a child process.
+//! Controls the operator under test on a real cluster. The operator runs in one of three places: in an existing
+//! Deployment, in this process, or in a child process.
 //!
 //! Invariants: if the cluster has a deployed operator, no second one is started on this machine. An unexpected exit of
 //! the operator is reported as a crash.
@@ -39,8 +40,10 @@ pub(crate) enum Operator {
 }
 
 impl Operator {
-    /// Finds the deployed operator if `choice` is `Deployed`. Otherwise installs the CRD and starts an operator on this
-    /// machine. `interceptor` sees the operator's requests only if the operator runs in this process.
+    /// Returns a handle to the operator that `choice` selects. For a local operator, first installs the CRD and starts
+    /// the operator.
+    ///
+    /// `interceptor` is used only for an in-process operator.
     pub(crate) async fn find_or_start(
         choice: &OperatorChoice,
         connection: &KubeConnection,
@@ -103,10 +106,10 @@ impl Operator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| failed_to_run_error("the operator again", &error))
+        started.map_err(|error| failed_to_run_error("the operator after a fault stopped it", &error))
     }
 
-    /// Suspends or resumes the operator process. Only a child process supports this.
+    /// Suspends or resumes the operator. Fails unless the operator runs as a child process (`--operator PATH`).
     pub(crate) async fn set_paused(&self, paused: bool) -> WorldResult {
         let Self::Program(operator) = self else {
             return Err(unsupported_error(
@@ -115,7 +118,7 @@ impl Operator {
         };
         let signalled = operator.set_paused(paused);
         let command =
-            if paused { "kill -STOP on the operator" } else { "kill -CONT on the operator" };
+            if paused { "`kill -STOP` to pause the operator" } else { "`kill -CONT` to resume the operator" };
         signalled.map_err(|error| failed_to_run_error(command, &error))
     }
 
@@ -158,7 +161,8 @@ fn failed_to_run_error(command: &str, error: &std::io::Error) -> WorldOperationE
     WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 
-/// Checks that EtcdClusters can be listed. A deployed operator is expected to have installed its CRD.
+/// Checks that the EtcdCluster CRD is installed, by listing EtcdClusters. The test does not install the CRD for an
+/// operator that is already deployed.
 async fn check_crd_installed(
     kube: &Client,
     namespace: &str,

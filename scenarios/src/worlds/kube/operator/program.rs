@@ -79,7 +79,7 @@ impl OperatorProcess {
         if status.success() {
             return Ok(());
         }
-        Err(std::io::Error::other(format!("`kill` failed with {status}")))
+        Err(std::io::Error::other(status.to_string()))
     }
 
     pub(super) fn crash_reason(&self) -> Option<String> {
