@@ -1,7 +1,9 @@
 //! The simulated user, who acts on a cluster and observes it through ordinary Kubernetes and etcd clients.
 //!
-//! Invariants: observations are independent of the operator's code. Resources are read as JSON, and each member is
-//! queried separately (or inspected in-process, see [`observe`]). Connections and faults are provided by the [`World`].
+//! Invariant: observations use none of the operator's code. The user reads resources as plain JSON and queries each
+//! etcd member separately. In the simulator, it can read the same state from memory instead (see [`observe`]).
+//!
+//! The test environment ([`World`]) provides the connections and injects the faults.
 
 mod adapter_mapping;
 mod advice;
@@ -56,8 +58,9 @@ pub use runner_support::LeftoverObjects;
 use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
 use crate::oracles::advice::SimulatedUser;
 
-/// The names of the backup PVC and of the etcd StatefulSet that scenarios create without the operator. The cleanup
-/// after a run uses these names to find the PVCs that do not belong to the cluster under test.
+/// Names that identify the PVCs which do not belong to the cluster under test. Used by the cleanup after a run.
+///
+/// One name is the backup PVC's. The other is that of the etcd StatefulSet that the operator does not manage.
 pub(crate) const NON_CLUSTER_PVC_OWNER_NAMES: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
@@ -141,7 +144,8 @@ impl User {
 type UserResult<T> = Result<T, WorldOperationError>;
 
 trait KubeErrorContext<T> {
-    /// Converts an error to a Kubernetes error that reads "failed to `operation`: …".
+    /// Wraps an error with the `operation` that failed. For example, "list the pods" gives "failed to list the pods:
+    /// …".
     fn context(self, operation: &str) -> UserResult<T>;
 }
 
@@ -156,8 +160,8 @@ type ObservationWithEndpoint = (Observation, Option<ClientEndpoint>);
 type ClusterAndPods = (Option<status::ClusterWithEndpoint>, Vec<PodWithAddress>);
 
 impl User {
-    /// Returns an observation of `cluster` and its client endpoint. If `is_main_cluster` is true, the observation also
-    /// includes the external members.
+    /// Returns the current state of `cluster` and its client endpoint. If `is_main_cluster` is true, also queries the
+    /// etcd members that the operator does not manage.
     async fn observe_cluster(
         &self,
         cluster: &str,

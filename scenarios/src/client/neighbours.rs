@@ -1,7 +1,7 @@
 //! Creates *neighbours*: faulty EtcdClusters of another tenant, which share the operator with the scenario's cluster.
 //!
-//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only in the `sim` world, and dial only
-//! simulated hosts. Creating a neighbour that already exists changes nothing.
+//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only in the `sim` world, and dial
+//! only simulated hosts. Creating a neighbour that already exists changes nothing.
 
 use std::{io, sync::Arc};
 

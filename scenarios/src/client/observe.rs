@@ -1,8 +1,8 @@
-//! Observes a simulated cluster by reading its in-process state instead of sending requests. Parsed objects are cached,
-//! since most observations find no change.
+//! Observes a simulated cluster by reading the simulator's memory instead of sending requests. Parsed objects are
+//! cached, since most observations find no change.
 //!
-//! Invariants: the result equals what real requests to the API server and the members would return right now. A member
-//! that the simulated user cannot reach over the network is reported as not answering.
+//! Invariant: the result is the same as if requests had been sent. For example, a member that is partitioned from the
+//! test client is reported as not responding.
 
 use std::sync::Arc;
 

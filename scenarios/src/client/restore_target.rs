@@ -67,7 +67,7 @@ impl From<&KeyValue> for RecordedKeyValue {
 }
 
 impl User {
-    /// Enables continuous backup, and sets `spec.backup.continuous.interval` to `interval`.
+    /// Enables continuous backup, with `interval` as `spec.backup.continuous.interval`.
     pub(crate) async fn enable_continuous_backup(
         &self,
         cluster: &Cluster,
@@ -125,7 +125,7 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not reach back to the restore target at {then}. The \
+                "continuous backup does not cover the time of the restore target, {then}. The \
                  value of status.backup.continuous is {status}"
             )));
         }
@@ -168,7 +168,8 @@ impl User {
         Ok(differs)
     }
 
-    /// Checks that no key recorded for point-in-time recovery is lost, and describes any loss. Allows newer writes.
+    /// Checks that etcd still has every key that [`Self::record_restore_target`] recorded. Keys may have been added or
+    /// overwritten since. Returns the first problem found, or `None`.
     pub(crate) async fn check_restore_target_keys_kept(&self) -> UserResult<Option<String>> {
         let Some(target) = self.restore_target.lock().clone() else {
             return Ok(Some("the scenario must run `record a restore target` first".to_owned()));
@@ -197,7 +198,7 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}. At the restore target, the key was {was}"
+                    "key {key} is {is}. At the restore target, its value was {was}"
                 )));
             }
         }

@@ -82,7 +82,8 @@ impl User {
         Ok(self.observe_cluster(&second_cluster_name(&cluster.name), false).await?.0)
     }
 
-    /// Lists the objects created since the first action, except the user's own and those of the second cluster.
+    /// Lists the objects that remain after `cluster` is deleted. Ignores objects that predate the scenario, that the
+    /// user created, or that belong to the scenario's second EtcdCluster.
     pub(crate) async fn list_leftover_objects(
         &self,
         cluster: &Cluster,
@@ -148,8 +149,10 @@ impl User {
         }
     }
 
-    /// Speeds up the simulation by letting hosts skip heartbeats while `fault_free` is true. Pass `false` at least five
-    /// seconds before injecting a fault, or hosts may notice the fault late; see
+    /// Tells the simulated network whether the run is currently free of faults.
+    ///
+    /// While `fault_free` is true, simulated hosts may skip heartbeats, which speeds up the run. Pass `false` at least
+    /// five seconds before injecting a fault, or hosts may notice the fault late. See
     /// [`Net::rest`](simulator::net::Net::rest).
     pub(crate) fn set_fault_free(&self, fault_free: bool) {
         if let Some(kubernetes) = self.world.kubernetes() {

@@ -48,7 +48,7 @@ impl User {
     pub(crate) async fn force_apply_invalid_version(&self, cluster: &str) -> WorldResult {
         let clusters = self.clusters_api();
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
-        let mut mistaken = copy_without_server_fields(&found).context("copy the EtcdCluster")?;
+        let mut mistaken = copy_without_server_fields(&found).context("build a manifest from the EtcdCluster")?;
         let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
         let version = format!("v{}", version.trim_start_matches('v'));
         mistaken.data["spec"]["version"] = json!(version);
@@ -80,7 +80,8 @@ impl User {
         Ok(())
     }
 
-    /// Returns a violation for each ready pod that the user's Service selects but that is not a cluster member.
+    /// Checks that the user-created Service routes only to members of `cluster`. Returns a violation for every other
+    /// ready pod that the Service selects.
     pub(super) async fn find_non_member_pods(
         &self,
         cluster: &str,

@@ -33,7 +33,8 @@ pub struct FailureCause {
     pub what: String,
     /// The rule of the operator's planner that caused the violation or was stuck, if known.
     pub rule: Option<String>,
-    /// The planner action that sent the request which violated an invariant, or else a request type like `DELETE pods`.
+    /// What the operator did to violate an invariant. This is the name of the planner action if known, and otherwise
+    /// the type of request, such as `DELETE pods`.
     pub call: Option<String>,
 }
 
@@ -85,14 +86,16 @@ fn normalize_message(message: &str) -> String {
     words.join(" ")
 }
 
-/// What the operator did during a run: planner decisions and destructive calls. Input to [`FailureCause::from_outcome`].
+/// What the operator did during a run: planner decisions and destructive calls. Input to
+/// [`FailureCause::from_outcome`].
 #[derive(Debug, Default)]
 pub(super) struct FailureContext {
     cluster: String,
     calls: Vec<AttributedDestructiveCall>,
-    /// What the operator's planner last decided to do or wait for, and the deciding rule. `None` if it is idle.
+    /// The planner's current action or reason for waiting, with the rule that chose it. `None` if the planner is idle.
     step: Option<PlannerActivity>,
-    /// Time spent per planner action or wait. Reset when the planner idles, the user acts or a fault starts or ends.
+    /// How long the operator's planner has spent on each action or reason for waiting. Cleared whenever the planner
+    /// becomes idle, the user acts, or a fault starts or ends.
     spent: BTreeMap<PlannerActivity, Duration>,
     now: Duration,
 }
@@ -144,17 +147,19 @@ impl FailureContext {
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
 
-    /// Returns the action or wait on which the operator's planner spent the most time, or `None` if that time is below
-    /// [`STUCK_PLANNER_THRESHOLD`]. Using the last activity instead would make one bug look like several, because a
-    /// retry loop ends at a different point with each seed.
+    /// Returns what the operator's planner is stuck on: the action or wait that took the most time. Returns `None` if
+    /// that time is below [`STUCK_PLANNER_THRESHOLD`].
     fn stuck_planner_activity(&self) -> Option<PlannerActivity> {
+        // The most recent activity would not identify the bug: a retry loop ends at a different point with each seed.
         let (step, spent) = self.spent.iter().max_by_key(|(_, spent)| **spent)?;
         (*spent >= STUCK_PLANNER_THRESHOLD).then(|| step.clone())
     }
 }
 
-/// Finds the planner rule that made the operator send the request `request_text`, by matching the kind of request to the rule's
-/// action. Ignores other rules that ran at the same time: they vary by seed, and would make one bug look like several.
+/// Finds the planner rule that made the operator send a request, such as `DELETE pods demo-1`.
+///
+/// Only rules whose action can send this type of request are considered. Unrelated rules that ran at the same time vary
+/// by seed, so blaming them would make one bug look like several.
 fn attribute_call_to_rule(request_text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = request_text.split(' ').collect();

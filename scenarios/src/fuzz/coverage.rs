@@ -13,12 +13,12 @@ const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (
         "LearnerBehind",
-        "a learner would have to fall 1,000 Raft entries behind. The test clients write too \
+        "this wait needs a learner that lags by 1,000 Raft entries. The test clients write too \
          slowly for that to happen before the learner is promoted or removed",
     ),
     (
         "LoginRequired",
-        "no scenario step or fault turns on etcd authentication without the operator",
+        "no scenario step or fault bypasses the operator to enable authentication directly in etcd",
     ),
 ];
 

@@ -1,4 +1,4 @@
-//! The CPU time of this process.
+//! Measures how much CPU time this process has used.
 
 use std::{mem::MaybeUninit, time::Duration};
 

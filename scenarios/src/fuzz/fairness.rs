@@ -10,9 +10,11 @@ use crate::scenario::{
     state::ScenarioState,
 };
 
-/// Checks that a correct operator can pass the scenario. For that, the scenario must heal every fault before the next
-/// `expect`. It may destroy the data of only one member at a time, and only in a cluster of three or more. This limit
-/// on data loss does not apply if the scenario approves a quorum recovery and has no client traffic.
+/// Checks that a correct operator can pass the scenario. The scenario must:
+/// - heal every fault before the next `expect`;
+/// - destroy the data of at most one member at a time, and only in a cluster of three or more.
+///
+/// A scenario without client traffic may destroy more data if it approves a quorum recovery.
 ///
 /// # Errors
 ///
@@ -31,10 +33,11 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether `smaller`, a shrunk version of `larger`, still has the actions that each status expectation depends on.
+/// Whether shrinking `larger` to `smaller` kept the actions that lead up to each expectation about the status.
 ///
-/// Without those actions, even a correct operator could fail the expectation. It is not known which actions matter. So
-/// all actions between the previous `expect N members` and the status expectation must be unchanged, as must `N`.
+/// For example, an expectation that the status reports an error makes no sense without the edit that causes the error.
+/// The shrinker cannot tell which action is the cause. So it must keep all actions since the previous `expect N
+/// members`, and leave `N` unchanged.
 pub(super) fn keeps_actions_for_expectations(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
@@ -57,7 +60,7 @@ fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec
     causes
 }
 
-/// Whether `expectation` needs earlier actions to come true. False if any healthy cluster meets it.
+/// Whether `expectation` describes a state that an earlier action must cause, such as `Ready=False`.
 fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,
@@ -126,7 +129,7 @@ impl FairnessChecker {
             Expectation::Stays { .. } if is_unsettled => Err(late),
             Expectation::Stays { .. } if self.state.awaits_signer => {
                 Err("the scenario expects the cluster to stay unchanged, but members still have \
-                 to restart for a new certificate")
+                 to restart to load a new certificate")
             }
             Expectation::WritesReadable | Expectation::SameData if is_unsettled => Err(late),
             Expectation::Beside { .. }

@@ -1,7 +1,8 @@
 //! Counts how many of a scenario's faults were actually injected, based on the events of its run.
 //!
-//! A fault counts once, even if it repeats or has several targets. It counts as not injected if the same fault was
-//! already active. The same goes for a fault that waits for an operator call, if the operator never made that call.
+//! A fault counts once, even if it repeats or has several targets. A fault does not count as injected if:
+//! - the same fault was already active, or
+//! - its trigger is an API call that the operator never made.
 
 use std::{collections::BTreeMap, ops::AddAssign, time::Duration};
 
@@ -17,14 +18,15 @@ use crate::{
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCounts {
     pub landed: u64,
-    /// Faults that were due but not injected: they had no target, were cancelled, or were still pending at the end.
+    /// The number of faults that should have been injected but were not. Such a fault found no target, was cancelled,
+    /// or was still waiting for its trigger when the run ended.
     pub missed: u64,
     /// Faults that may not have been due yet when a failure ended the run. They do not count as missed.
     pub not_due: u64,
 }
 
 impl FaultCounts {
-    /// Returns `landed / (landed + missed)`: the share of faults that were injected. `None` if both counts are 0.
+    /// Returns the number of injected faults divided by the number that were due, or `None` if none were due.
     #[must_use]
     pub fn injected_fraction(&self) -> Option<f64> {
         let due = self.landed + self.missed;
@@ -44,7 +46,7 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// An upper bound on when each executed instruction ran, in the order of `lines`.
+    /// One timestamp per executed instruction: `lines[i]` ran no later than `executed_by[i]`.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
@@ -92,7 +94,7 @@ impl<'a> FaultInjectionTracker<'a> {
         }
     }
 
-    /// Finds `action` among the instructions yet to run, and marks it and all earlier ones as executed by time `executed_at`.
+    /// Records that the run has reached `action`. Marks that instruction and all earlier ones as executed.
     fn advance_to_action(&mut self, action: &str, executed_at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
@@ -104,7 +106,9 @@ impl<'a> FaultInjectionTracker<'a> {
         }
     }
 
-    /// Counts a finished run's injected and missed faults. `situation_counts` says how often each operator kill fired.
+    /// Counts the injected and missed faults of a finished run.
+    ///
+    /// Some faults kill the operator during an API call. `situation_counts` is used to check that those kills happened.
     pub(super) fn count_faults(mut self, situation_counts: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -146,8 +150,9 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 }
 
-/// For a fault that kills the operator during a call, returns whether a matching kill was observed. Subtracts that kill
-/// from `kills`, so that it cannot match a second fault. Returns `true` for all other kinds of fault.
+/// Checks that a fault which should kill the operator during an API call really did so. Other faults always pass.
+///
+/// `kills` counts the observed kills. A match decrements its count, so that one kill cannot confirm two faults.
 fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
     let fault = &scheduled.fault;
     let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));

@@ -30,8 +30,8 @@ use crate::scenario::{
 
 const SECOND_CLUSTER_PROBABILITY: f64 = 0.15;
 
-/// The probability that a generated scenario has heavy client traffic. Kept low: heavy traffic takes a fifth of a run's
-/// time, and light traffic already reveals most data loss.
+/// The probability that a generated scenario has heavy client traffic. It is low because simulating that traffic costs
+/// a fifth of the run time, and light traffic already reveals most data loss.
 const HEAVY_TRAFFIC_PROBABILITY: f64 = 0.25;
 
 /// The probability that the database is pre-filled, so that copying it takes noticeable time.
@@ -135,15 +135,15 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database:
     }
 }
 
-/// Generates a scenario's steps for `theme`, the feature under test. The theme's opening steps come first, then one or
-/// two random changes under faults, then the theme's remaining steps. A theme that only adds background activity to
-/// other steps gets up to three random changes.
+/// Generates the steps of a scenario that tests `theme`. The theme's opening steps come first, then up to three random
+/// changes under faults, then the theme's remaining steps.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &ScenarioTheme,
     random: &mut SmallRng,
 ) -> Vec<Step> {
     let mut steps = (theme.begin)(generator);
+    // A theme that only adds background activity has no step of its own, so it may get one more change.
     let changes = random.random_range(1..=if theme.aside.is_some() { 3 } else { 2 });
     steps.extend((1..=changes).map(|number| generator.random_change_step(number)));
     if generator.desired_size() > 0 && random.random_bool(USER_ERROR_PROBABILITY) {
@@ -215,7 +215,7 @@ mod tests {
         let signs: [&str; THEME_COUNT] = [
             "in-place restore",
             "point-in-time recovery",
-            "recover from a lagging member",
+            "recover quorum using a lagging member",
             "recreate from a backup",
             "recreate with retained PVCs",
             "the database is full",

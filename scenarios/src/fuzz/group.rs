@@ -15,8 +15,7 @@ pub(crate) struct FailureGroup<'a> {
     pub example: &'a FuzzFailure,
 }
 
-/// A known bug, identified by the way in which a scenario file marked `known to fail` fails. Also lists the fuzzing
-/// seeds that failed with the same cause.
+/// A known bug and the fuzzing seeds that hit it. Each known bug comes from a scenario file marked `known to fail`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KnownFailureCause {
     pub cause: FailureCause,
@@ -49,7 +48,8 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
     groups.into_values().collect()
 }
 
-/// Sort key for choosing which failure represents a group: shrunk or previously saved first, then the shortest.
+/// Ranks the failures of a group; the lowest becomes the group's example in reports. Failures that were shrunk or saved
+/// earlier come first. Ties go to the shorter scenario, then the lower seed.
 fn example_sort_key(failure: &FuzzFailure) -> (bool, usize, u64) {
     (!failure.is_saved && failure.tried == 0, failure.lines, failure.attempt.seed)
 }

@@ -2,9 +2,13 @@
 //!
 //! Invariant: within one build, a seed always gives the same scenario and the same outcome.
 //!
-//! This file runs one scenario and summarizes its result. Start with [`generate`] (scenario generation) and [`shrink`]
-//! (minimization), then [`soak`]. Campaigns use [`worker`] processes, track [`situations`] and [`coverage`], group
-//! failures by [`cause`], and write a [`shard`] result for `scenarios merge`.
+//! This file runs one scenario and summarizes its result. The main submodules, in reading order:
+//! - [`generate`] builds a scenario, and [`shrink`] minimizes a failing one.
+//! - [`soak`] generates long-running tests.
+//! - [`worker`] runs scenarios in child processes.
+//! - [`situations`] and [`coverage`] track which faults and planner rules were tested.
+//! - [`cause`] decides which failures are the same bug.
+//! - [`shard`] stores partial results for `scenarios merge`.
 
 mod campaign_id;
 pub mod cause;
@@ -68,9 +72,10 @@ pub struct FuzzRunResult {
     pub reason: Option<String>,
     /// Details of the failure: the violated invariant and the cluster's status messages.
     pub explanation: Vec<String>,
-    /// How many faults were injected, for each combination of fault kind and cluster state or operator call.
+    /// The number of injected faults, keyed by fault kind and by when the fault hit: in which cluster state, or during
+    /// which API call of the operator.
     pub situations: BTreeMap<String, u64>,
-    /// The number of writes that the operator made.
+    /// The number of write requests that the operator sent during the run.
     pub writes: u64,
     /// The simulated duration of the run, in milliseconds.
     pub world_ms: u64,

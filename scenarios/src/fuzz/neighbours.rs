@@ -25,11 +25,11 @@ use crate::{
 
 const NEIGHBOURS_PROBABILITY: f64 = 0.05;
 
-/// How many extra EtcdClusters try to join an unresponsive endpoint. Kept low, like the size of their specs, because
-/// each costs CPU time for the whole run.
+/// How many extra EtcdClusters try to join an unresponsive endpoint. They are few and have small specs, because each
+/// one costs CPU time for the whole run.
 const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 
-/// With [`NEIGHBOURS_PROBABILITY`], makes the first step also create faulty EtcdClusters in another namespace.
+/// Occasionally extends the scenario's first step to create faulty EtcdClusters (*neighbours*) in another namespace.
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
@@ -55,8 +55,8 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
     scenario
 }
 
-/// Returns instructions in which another namespace's EtcdCluster tries to join the cluster under test. In an unscripted
-/// scenario, they may first set the annotation that allows other clusters to join.
+/// Returns instructions that make an EtcdCluster in another namespace try to join the cluster under test. If
+/// `is_unscripted` is true, the cluster under test sometimes gets the annotation that allows joins first.
 fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));

@@ -19,10 +19,10 @@ const COMPARED_RESOURCE_KINDS: [&str; 6] = [
 
 type ChurnCounts = BTreeMap<String, CreateDeleteCounts>;
 
-/// Describes each object that was created or deleted more often in `observed` than in the fault-free run `baseline`.
+/// Describes each object that the `observed` run created or deleted more often than the fault-free `baseline` run.
 ///
-/// An object is reported only if the total for its Kubernetes kind rose too. Otherwise the same work may just have
-/// happened to a different object, for example because another member was the leader.
+/// An object is reported only if the total for its kind rose too. For example, deleting pod 1 instead of pod 2 is not
+/// extra work: a different member may have been the leader.
 #[must_use]
 pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
@@ -65,7 +65,7 @@ fn kind_of(object: &str) -> &str {
     object.split(' ').next().unwrap_or_default()
 }
 
-/// Groups the objects by `name(object)` and sums each group's counts. Skips objects for which `group_key` returns `None`.
+/// Sums the counts of all objects that have the same `group_key`. Skips objects whose key is `None`.
 fn sum_by_key(churn: &ChurnCounts, group_key: impl Fn(&str) -> Option<String>) -> ChurnCounts {
     let mut sums = ChurnCounts::new();
     for (object, churn) in churn {

@@ -88,7 +88,8 @@ impl SuiteResult {
     }
 }
 
-/// The extra information in a report that was merged from several shards.
+/// The outcome of merging the shards of a fuzzing campaign: how many were merged, what is missing, and the combined
+/// results of the scenario files.
 #[derive(Debug, Default)]
 pub struct MergeSummary {
     /// The number of shards whose results were merged.

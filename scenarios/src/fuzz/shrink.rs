@@ -24,8 +24,8 @@ pub struct ShrinkResult {
     pub tried: u32,
 }
 
-/// Searches for a smaller version of `scenario` that still fails. `still_fails` runs a candidate and returns whether it fails
-/// in the same way as the original. At most `max_runs` candidates are run.
+/// Searches for a smaller version of `scenario` that still fails. `still_fails` runs a candidate and returns whether it
+/// fails in the same way as the original. At most `max_runs` candidates are run.
 pub fn shrink(
     scenario: &Scenario,
     max_runs: u32,

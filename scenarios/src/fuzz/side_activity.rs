@@ -1,7 +1,8 @@
-//! Adds background activity to the steps of a generated scenario: for example a second cluster, a ResourceQuota, an
-//! EtcdUser or restore tests (drills).
+//! Adds background activity to a generated scenario, such as a second cluster, a ResourceQuota, an EtcdUser or
+//! scheduled restore tests.
 //!
-//! An activity's result is checked only after the step's faults are healed. If no step is suitable, nothing is added.
+//! Each activity is inserted into existing steps, or skipped if no step suits it. Its outcome is checked only after the
+//! step's faults are healed.
 
 use chaos::Span;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
@@ -38,15 +39,15 @@ const PAUSE_PROBABILITY: f64 = 0.04;
 const HOLD_RESTARTS_PROBABILITY: f64 = 0.04;
 const RESTART_ALL_PROBABILITY: f64 = 0.04;
 
-/// The probability that a scenario with scheduled backups also enables continuous backup. Its restore tests then also
-/// replay the archived writes.
+/// The probability that a scenario with scheduled backups also enables continuous backup. In that case, the operator's
+/// restore tests replay the archived writes on top of the snapshot.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
 /// Milliseconds allowed for a restore test to pass. CrashLoopBackOff can delay a pod by up to five minutes.
 const DRILL_TIMEOUT_MS: u64 = 600_000;
 
-/// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's faults. The
-/// first and last steps are never picked. Returns the step and the index of that instruction.
+/// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's
+/// faults. The first and last steps are never picked. Returns the step and the index of that instruction.
 fn pick_step_with_faults<'a>(
     steps: &'a mut [Step],
     random: &mut SmallRng,
@@ -107,8 +108,8 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     step.instructions.insert(at, first.to_instruction());
 }
 
-/// Makes a random step create a ResourceQuota or LimitRange that blocks new PVCs or pods until its faults are healed.
-/// The operator cannot replace a member during that time, so it must not take down a working one.
+/// Adds a ResourceQuota or LimitRange that blocks new pods or PVCs to a random step. The block ends when the step heals
+/// its faults. This tests that the operator does not take down a working member that it cannot replace.
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.to_instruction());
@@ -139,8 +140,9 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` before the `heal everything` at `heal_index`. Callers insert actions before
-/// this wait, so that the operator has time to update the status before expectations are checked.
+/// Returns the index of the last `wait` instruction before `heal_index`, where the step heals its faults.
+///
+/// This is a good place to insert an action: the wait lets the operator update the status before the step checks it.
 fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
     let before_heal = &step.instructions[..heal_index];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
@@ -179,12 +181,13 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_args([SlotValue::Number(2)]));
 }
 
-/// Makes the step expect `member_count` members in the second cluster, right after `heal everything`. The operator is then
-/// done with that cluster before any expectation that needs it to be idle. Returns the index of `heal everything`.
+/// Inserts an expectation that the second cluster has `member_count` members. Returns the index of the step's `heal
+/// everything` instruction, or `None` if there is none.
 fn expect_second_cluster(step: &mut Step, member_count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;
     let expected = Instruction::Expect(Expectation::Beside { count: member_count, within });
+    // This goes first, because later expectations may need the operator to be done with the second cluster.
     step.instructions.insert(healed + 1, expected);
     Some(healed)
 }

@@ -27,11 +27,11 @@ pub fn coverage_targets(kinds: &[Fault]) -> BTreeSet<String> {
     all
 }
 
-/// Whether fuzzing is expected to inject `fault` while the cluster is in state `circumstance`. There are two
-/// exceptions. A fault that targets a member cannot be injected while no cluster exists. A fault that an operator call
-/// triggers is counted per call, not per cluster state.
+/// Whether full coverage requires injecting `fault` while the cluster is in state `circumstance`.
 fn is_coverage_target(fault: &Fault, circumstance: ClusterStateAtFault) -> bool {
+    // A fault cannot target a member while no cluster exists.
     let is_hit = fault.target().is_none() || circumstance != ClusterStateAtFault::NoCluster;
+    // A fault that an operator call triggers is counted per call, not per cluster state.
     is_hit && fault.trigger_call().is_none()
 }
 

@@ -27,7 +27,7 @@ pub struct GeneratedEpisodes {
     pub upgrades: Vec<EtcdVersion>,
     /// Whether the soak run includes steps that fill the etcd database up to its quota.
     pub fills_up: bool,
-    /// Whether some episodes enable continuous backup and perform a point-in-time recovery.
+    /// Whether the soak test includes steps that enable continuous backup and perform a point-in-time recovery.
     pub goes_back: bool,
 }
 

@@ -64,7 +64,8 @@ impl CampaignStats {
         self.failed.saturating_sub(self.known)
     }
 
-    /// Returns the combinations of fault and cluster state (or operator call) tested fewer than `min_hits` times.
+    /// Returns the coverage targets that were hit fewer than `min_hits` times. A target is a fault kind injected in a
+    /// given cluster state, or during a given API call of the operator.
     #[must_use]
     pub fn undercovered_targets(&self, min_hits: u64) -> Vec<&str> {
         let met = |situation: &str| self.situations.get(situation).copied().unwrap_or(0);
@@ -108,7 +109,7 @@ impl CampaignStats {
         let left = for_all.into_iter().chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed))).min();
         let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
         format!(
-            "{}{} runs, {} failed, {reached} of {} fault and state pairs tested, {:.0} runs per \
+            "{}{} runs, {} failed, {reached} of {} coverage targets reached, {:.0} runs per \
              core-minute, {} to go",
             self.runs,
             max_runs.map_or(String::new(), |max_runs| format!(" of {max_runs}")),
@@ -173,7 +174,7 @@ mod tests {
         let minute = Duration::from_secs(60);
         let line = tally.progress_line(Some(120), None, minute, 2);
         let expected =
-            "30 of 120 runs, 0 failed, 1 of 2 fault and state pairs tested, 15 runs per \
+            "30 of 120 runs, 0 failed, 1 of 2 coverage targets reached, 15 runs per \
              core-minute, 3 min to go";
         assert_eq!(line, expected);
         let line = tally.progress_line(None, Some(minute * 2), minute, 2);

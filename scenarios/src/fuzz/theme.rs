@@ -13,11 +13,13 @@ use crate::scenario::{Step, VolumeRetention};
 pub(super) struct ScenarioTheme {
     /// Generates the steps that precede the random changes.
     pub begin: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// Generates the step that follows the random changes, or `None` if the cluster's state does not allow that step.
+    /// Generates the theme's step for the middle of the scenario, after the random scaling and spec edits. Returns
+    /// `None` if there is no such step, or if the cluster's state rules it out.
     pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
-    /// Generates the scenario's last steps. If the scenario restores a backup in place, they come after the restore.
+    /// Generates the scenario's last steps, which follow all others, including any in-place restore.
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// Adds background activity, such as a TLS change, to a random step. Only for themes with no `middle` step.
+    /// The background activity that this theme tests, such as a TLS change. It is inserted into a random existing step,
+    /// so such a theme has no `middle` step of its own.
     pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
@@ -69,7 +71,7 @@ const BASE_TLS_THEME: ScenarioTheme =
 const BASE_PLAINTEXT_THEME: ScenarioTheme =
     ScenarioTheme { tls: Some(false), may_switch_tls: false, ..DEFAULT_THEME };
 
-/// The number of themes. A round of this many consecutive seeds uses each theme once.
+/// The number of [`ScenarioTheme`]s. Seeds are split into blocks of this size, and each block uses every theme once.
 pub(super) const THEME_COUNT: usize = 16;
 
 static THEMES: [ScenarioTheme; THEME_COUNT] = [

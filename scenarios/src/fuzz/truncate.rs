@@ -24,15 +24,17 @@ pub struct ScenarioPosition {
 }
 
 impl ScenarioPosition {
-    /// Converts the run time `elapsed` to a position, given the start time of each step.
+    /// Returns which step was running at `elapsed`, and for how long. All times are measured from the start of the run.
     pub(super) fn from_run_time(elapsed: Duration, step_start_times: &[Duration]) -> Option<Self> {
         let step = step_start_times.iter().rposition(|began| *began <= elapsed)?;
         Some(Self { step, after_s: (elapsed - step_start_times[step]).as_secs() })
     }
 }
 
-/// Returns shortened copies of `scenario`, shortest first. Each is cut at a different wait or expectation in the step
-/// that violated an invariant. A final wait keeps the copy running until just after the violation's position, `violation`.
+/// Returns copies of `scenario` that end shortly after the invariant `violation`, shortest first.
+///
+/// Each copy is cut at a different `wait` or `expect` line of the failing step. The removed lines are replaced by one
+/// wait that is long enough for the violation to occur.
 pub(super) fn truncated_scenarios(scenario: &Scenario, violation: ScenarioPosition) -> Vec<Scenario> {
     let mut left = Duration::from_secs(violation.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();

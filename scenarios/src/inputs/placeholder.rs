@@ -11,7 +11,7 @@ const UNKNOWN_PLACEHOLDER_VALUE: &str = "none";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlaceholderValues {
-    /// `${clusterID}`: `status.clusterID`.
+    /// The value of the `${clusterID}` placeholder, taken from the EtcdCluster's `status.clusterID`.
     pub(crate) cluster_id: Option<String>,
     /// `${previousUID}`: UID of the EtcdCluster that was deleted last.
     pub(crate) previous_uid: Option<String>,
@@ -21,16 +21,17 @@ pub(crate) struct PlaceholderValues {
     pub(crate) snapshot: Option<String>,
     /// `${revision}`, `${revision+N}`, `${revision-N}`: the highest etcd revision that the members last reported.
     pub(crate) revision: i64,
-    /// The current time. It is the value of `${time}`, which may have an offset, as in `${time+30s}` or `${time-1h}`.
-    /// `${unique}` expands to this time in milliseconds, to make object names unique.
+    /// The current time, which two placeholders use:
+    /// - `${time}`, optionally with an offset, as in `${time+30s}` or `${time-1h}`.
+    /// - `${unique}`, the time in milliseconds, for unique object names.
     pub(crate) time: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`${{{0}}}` is not a known placeholder. The valid names are clusterID, previousUID, backup, \
-     snapshot, unique, revision and time. The last two accept an offset, as in revision-5 or \
-     time+30s"
+     snapshot, unique, revision and time. You can add an offset to revision and time, as in \
+     revision-5 or time+30s"
 )]
 pub(crate) struct UnknownPlaceholder(String);
 

@@ -24,12 +24,12 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
     pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// The objects that spec fields refer to, as a map from a name to alternative scenario lines that create the
-    /// object.
+    /// How to create each object that a spec field can refer to, by name. Each value lists scenario lines; any one of
+    /// them creates the object.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
-/// The input table's entry for a spec field or a group of fields: its test values and constraints.
+/// The test values and constraints that `table.yaml` lists for one spec field or group of fields.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct SpecFieldInputs {
@@ -45,16 +45,18 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// The values that this field forces on other fields, by path. While it is set, their `valid` lists do not apply.
+    /// The values that other fields must have while this field is set, by path. Each replaces the other field's list of
+    /// `valid` values.
     pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
     pub(crate) when: WhenSettable,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
-    /// Whether the field is immutable: it can be set only when its parent field is first set, and never changed.
+    /// Whether the field is immutable. Once its enclosing spec section exists, the field cannot be added or changed.
     pub(crate) permanent: bool,
-    /// Whether an edit of this field may have no immediate effect on any Kubernetes object, e.g. a backup schedule.
+    /// Whether the field's effect can be delayed. For example, a new backup schedule changes no Kubernetes object right
+    /// away.
     pub(crate) latent: bool,
     /// Whether the operator passes the value to Kubernetes unchanged, so that its subfields need no table entries.
     pub(crate) opaque: bool,
@@ -81,7 +83,7 @@ pub(crate) enum WhenSettable {
     #[default]
     Always,
     FirstCreation,
-    /// When the cluster is created after an earlier one of the same name was deleted.
+    /// The value can be set when a deleted cluster is recreated under the same name.
     Recreation,
 }
 
@@ -100,7 +102,8 @@ pub(crate) struct AnnotationEntry {
     pub(crate) blocks: bool,
 }
 
-/// A user action on something other than the EtcdCluster. Any one of `lines` performs it.
+/// A user action on something other than the EtcdCluster. To perform it, the generator picks one of the scenario lines
+/// in `lines`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct NonClusterUserAction {
@@ -114,7 +117,7 @@ pub(crate) struct NonClusterUserAction {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
-    /// The planner rule or action that this prefix is meant to trigger in the operator. A test verifies the claim.
+    /// The name of the planner rule or action that these opening lines should trigger. A test checks that they do.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
     /// A merge patch for the spec that the cluster is created with.
@@ -134,7 +137,8 @@ impl InputTable {
             .filter(move |(path, _)| is_set(path) && self.overriding_value(spec, path).is_none())
     }
 
-    /// Returns the value that another field of `spec` forces on the field at `path` through its `overrides`, if any.
+    /// Returns the value that the field at `path` must have because some other field is set in `spec`, if any. See
+    /// [`SpecFieldInputs::overrides`].
     pub(super) fn overriding_value(&self, spec: &Value, path: &str) -> Option<&Value> {
         self.fields.iter().find_map(|(other, field)| {
             field.overrides.get(path).filter(|_| json_path::get(spec, other).is_some())

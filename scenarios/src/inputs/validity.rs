@@ -1,4 +1,4 @@
-//! Decides whether a spec is valid using only the input table, independently of the operator's validation.
+//! Decides whether a spec is valid from the values and rules in `table.yaml`, without using the operator's validation.
 
 use chaos::json_path;
 use serde_json::Value;

@@ -11,7 +11,7 @@ use crate::inputs::placeholder;
 /// The minimum time before the simulated user runs the same recommended command again.
 const COMMAND_REPEAT_DELAY: Duration = Duration::from_secs(90);
 
-/// The commands that one condition recommends.
+/// A kubectl command that the operator recommends in the message of a status condition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecommendedCommand {
     /// `kubectl annotate`. The value may contain placeholders.
@@ -36,7 +36,8 @@ pub(crate) fn recommended_commands(
     })
 }
 
-/// Whether a status condition advises restoring from the database of member ID `member_id` on the PVC of `pod`.
+/// Whether a status condition recommends a restore from one member's database file. `member_id` identifies the member,
+/// and `pod` names the pod whose PVC holds the file.
 pub(crate) fn recommends_database_restore(
     resource: &ObservedCluster,
     pod: &str,
@@ -66,7 +67,8 @@ fn parse_delete_command(command: &str) -> Option<(String, String)> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AdviceFollowingPolicy {
-    /// The delay between reading a recommended command and running it. The user runs it even if it is outdated by then.
+    /// How long the simulated user waits before running a recommended command. The command runs even if the status no
+    /// longer recommends it by then.
     pub(crate) delay: Duration,
     pub(crate) approves_maintenance: bool,
 }

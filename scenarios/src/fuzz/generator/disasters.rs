@@ -32,13 +32,14 @@ use crate::scenario::{
     state::RestoreTargetStage,
 };
 
-/// Milliseconds allowed for continuous backup to archive all writes up to the recovery point. Long, because the
-/// kubelet's crash back-off can delay the archiver pod by up to five minutes.
+/// The timeout, in milliseconds, for continuous backup to archive the writes that a point-in-time recovery needs. It is
+/// long because CrashLoopBackOff can delay the archiver pod by up to five minutes.
 const LOG_ARCHIVING_TIMEOUT_MS: u64 = 900_000;
 
-/// Milliseconds to wait for deleted pods to terminate before the user approves a quorum recovery. Without the wait, a
-/// terminating pod could briefly restore quorum. The operator would then skip the recovery but still mark the approval,
-/// which is valid only once, as used.
+/// Milliseconds to wait for deleted pods to terminate before the user approves a quorum recovery.
+///
+/// Without the wait, a terminating pod could briefly restore quorum. The operator would then use up the one-time
+/// approval without running the recovery.
 const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
@@ -161,9 +162,11 @@ impl ScenarioGenerator {
         Step { title: "point-in-time recovery".to_owned(), instructions }
     }
 
-    /// Generates steps that recover quorum from a lagging member, then restore to a point in time. This is a hard case
-    /// for the restore: the backup store holds writes that the lagging member never had, and after the quorum recovery
-    /// etcd gives the same revision numbers to different writes.
+    /// Generates steps that lose quorum, rebuild the cluster from a lagging member, and then restore to a point in
+    /// time.
+    ///
+    /// The backup store holds writes that the lagging member never received. The rebuilt cluster reuses their revision
+    /// numbers for new writes. The restore must not mix up the two histories.
     pub(in crate::fuzz) fn restore_after_quorum_loss_steps(&mut self) -> Vec<Step> {
         if !self.can_add_restore_step() {
             return vec![self.quorum_loss_step(), self.final_step()];
@@ -181,7 +184,7 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
         push_heal_all_faults(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
-        let recovery = Step { title: "recover from a lagging member".to_owned(), instructions };
+        let recovery = Step { title: "recover quorum using a lagging member".to_owned(), instructions };
         vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
     }
 
@@ -194,8 +197,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// With [`LAGGING_MEMBER_PROBABILITY`], returns instructions that partition one member so that it misses the next
-    /// writes. Otherwise, or if the cluster has fewer than three members, returns an empty list.
+    /// Randomly decides whether to partition one member, so that it misses the next writes. Returns the instructions
+    /// for that, or an empty list. A cluster of fewer than three members is never partitioned.
     fn maybe_partition_member(&mut self) -> Vec<Instruction> {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();

@@ -1,7 +1,8 @@
-//! Generates maintenance steps: a pause, edits that wait for an approval or the PodDisruptionBudget, and a CA rotation.
+//! Generates scenario steps that test maintenance: pausing reconciliation, approving restarts, evictions blocked by the
+//! PodDisruptionBudget, and CA rotation.
 //!
-//! Invariant: after a step pauses the cluster or makes restarts require approval, the step waits for the operator to
-//! finish work in progress. Only then does the step edit the spec.
+//! A pause or an approval requirement does not stop work that is already in progress. So a step that sets either one
+//! waits for that work to finish before it edits the spec.
 
 use std::time::Duration;
 
@@ -22,12 +23,12 @@ use crate::scenario::{
     slot::SlotValue,
 };
 
-/// Milliseconds that a scenario waits during a CA rotation, so that its next faults hit the members while they restart
-/// with their new certificates.
+/// Milliseconds to wait for the phase of a CA rotation in which members restart with their new certificates. The
+/// scenario injects faults during those restarts.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
-/// Milliseconds that a scenario waits later in a CA rotation, so that its next faults hit the members while they
-/// restart to stop trusting the old CA.
+/// Milliseconds to wait for the last phase of a CA rotation, in which members restart to stop trusting the old CA. The
+/// scenario injects faults during those restarts.
 const OLD_CA_REMOVAL_DELAY_MS: u64 = 580_000;
 
 /// The probability that a CA rotation step also waits until the old CA is removed. It is low because simulating that
@@ -50,7 +51,8 @@ impl ScenarioGenerator {
         Step { title: "pause and resume".to_owned(), instructions }
     }
 
-    /// Generates a step in which a spec edit's restarts wait for the user's approval, and then roll out under faults.
+    /// Generates a step that tests manual approval of restarts. The user edits the spec and later approves the rolling
+    /// restart, which then runs under faults.
     pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
         instructions.extend(wait_for_in_flight_work());
@@ -63,11 +65,14 @@ impl ScenarioGenerator {
         Step { title: "restarts need approval".to_owned(), instructions }
     }
 
-    /// Generates a step in which the PodDisruptionBudget (PDB) blocks a rollout. The next step must heal the fault.
+    /// Generates a step in which the PodDisruptionBudget (PDB) blocks a rollout.
     ///
-    /// The step stops the kubelet of member 0, so Kubernetes marks pod 0 unready. The operator does not notice, because
-    /// it reads the container status, which stays ready. It starts the rollout by evicting another pod (member 0 never
-    /// restarts first). The PDB already counts pod 0 as unavailable, so the eviction is denied.
+    /// 1. The step stops the kubelet of pod 0, so Kubernetes marks that pod unready.
+    /// 2. The operator does not notice, because it reads the container status, which stays ready.
+    /// 3. A spec edit makes the operator evict another pod. (Pod 0 never restarts first.)
+    /// 4. The PDB denies the eviction, because pod 0 is already unavailable.
+    ///
+    /// The kubelet stays stopped, so the next step must heal that fault.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
         let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
@@ -78,8 +83,9 @@ impl ScenarioGenerator {
         Some(Step { title: "the PDB blocks an eviction".to_owned(), instructions })
     }
 
-    /// Generates a step that rotates the CA while faults are active, as a user would after a key leak. Members may
-    /// still be restarting when this step ends, so it must be followed directly by the scenario's final step.
+    /// Generates a step in which the user rotates the CA, as after a key leak, while faults are active.
+    ///
+    /// Only the scenario's final step may follow this one, because members may still be restarting.
     pub(in crate::fuzz) fn ca_rotation_step(&mut self) -> Step {
         let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
         self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());

@@ -67,9 +67,12 @@ impl ScenarioGenerator {
     }
 }
 
-/// If the first step joins an external etcd cluster, randomly gives that cluster TLS or a password. May also configure
-/// a backup store or delete the join settings, just before the external members' removal is approved. Returns whether
-/// the join needs a Secret, in which case the scenario must not change the TLS mode.
+/// Randomly varies a first step that joins an external etcd cluster. Does nothing if the first step is not a join.
+///
+/// The external cluster may get TLS and a password. The user may also configure a backup store or delete the join
+/// settings, just before approving the removal of the external members.
+///
+/// Returns whether the join needs a Secret. If so, the scenario must not change the TLS mode.
 pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
     let (Some((start, size)), Some((approval, _))) =

@@ -53,8 +53,10 @@ pub struct ScenarioGenerator {
     swarm: FaultGenerator,
     /// The desired state after the instructions generated so far.
     state: ScenarioState,
-    /// Whether the last etcd version change is known to have finished. The next upgrade is generated only when this is
-    /// true. Otherwise a member could skip a release, which etcd forbids even if the cluster is stopped in between.
+    /// Whether all members are known to run the etcd version in the spec.
+    ///
+    /// No further upgrade is generated until they do, because a member that is still on the old version could skip a
+    /// release. etcd forbids that, even for a stopped cluster.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
@@ -227,12 +229,10 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether a correct operator can survive `fault`. Only faults that destroy a node can make this false.
-    /// - If the node is replaced later, volumes must not be node-local.
-    /// - If the node is lost for good, it must be the first such node, and every node must be able to mount every
-    ///   volume.
+    /// Whether the cluster can recover from the node loss that `fault` causes. True if `fault` destroys no node.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
+            // The node is lost for good. Only one node may be, and its volumes must be mountable on every other node.
             (true, None) => self.volumes == VolumeTopology::Everywhere && !self.node_gone,
             // A replacement node joins later.
             (true, Some(_)) => self.volumes != VolumeTopology::Node,
@@ -240,8 +240,8 @@ impl ScenarioGenerator {
         }
     }
 
-    /// Picks up to `count` random faults, each delayed by at most `max_delay`. `may_target_members` allows faults that hit
-    /// a member. `may_lose_data` allows at most one fault that destroys data.
+    /// Picks up to `count` random faults, each delayed by at most `max_delay`. `may_target_members` allows faults that
+    /// hit a member. `may_lose_data` allows at most one fault that destroys data.
     fn pick_random_faults(
         &mut self,
         count: usize,
@@ -275,12 +275,12 @@ impl ScenarioGenerator {
         faults
     }
 
-    /// Returns an instruction that injects fault `kind` into member `ordinal` until faults are healed. Returns `None`
-    /// if `kind` is disabled. The fault is delayed by 1 ms, because an immediate fault would fail the run if the
-    /// member's pod were missing.
+    /// Returns an instruction that injects fault `kind` into member `ordinal`, to last until the next `heal
+    /// everything`. Returns `None` if `kind` is disabled.
     fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
+        // Delayed by 1 ms, because an immediate fault fails the run if the member's pod is missing.
         let trigger = FaultTrigger::In(Span::from_millis(1)?);
         Some(Instruction::Do(Action::Strike(ScheduledFault { trigger, fault })))
     }

@@ -1,12 +1,15 @@
-//! Predicts which cluster states and operator calls a scenario step will cause. Some faults start only on such a state
-//! or call. The generator uses the prediction to avoid faults that would never start.
+//! Predicts whether a fault's trigger will fire during a scenario step.
+//!
+//! Some faults start only when the cluster reaches a given state, or when the operator makes a given API call. The
+//! generator uses the prediction to avoid faults that would never start.
 
 use chaos::{
     faults::ScheduledFault,
     targeting::{AwaitedClusterState, FaultTrigger, OperatorCall},
 };
 
-/// The chance of keeping a fault whose trigger is not expected to occur. A repair or restore may still trigger it.
+/// The probability that the generator schedules a fault even though the step is not expected to trigger it. Such a
+/// fault can still fire during a repair or a restore.
 pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -29,17 +29,18 @@ pub(crate) fn random_environment(seed: Seed) -> Environment {
     }
 }
 
-/// Returns `None` for half of the seeds, else a random one of `values`. `stream_label` names the random stream to use.
+/// Picks one of `values` at random, or `None` with a probability of 50%. The choice is determined by `seed` and
+/// `stream_label`.
 fn choose_or_none<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Option<T> {
     let mut random = seed.stream(stream_label);
     values.choose(&mut random).copied().filter(|_| random.random_bool(0.5))
 }
 
 impl Environment {
-    /// Returns the factor by which to lengthen a scenario's timeouts, to allow for slow pod starts in this environment.
+    /// Returns the multiplier for a scenario's timeouts in this environment.
     ///
-    /// Small delays add up, because one timeout of a few minutes must cover about ten pod starts in a row. Each start
-    /// takes `kubernetes_slowdown` seconds, and may also wait for DNS caches to expire or for a snapshot transfer.
+    /// The multiplier grows with everything that delays a pod's start: slow Kubernetes, DNS caching and snapshot
+    /// transfers. Even small delays matter, because one timeout of a few minutes must cover about ten starts in a row.
     pub(crate) fn timeout_factor(&self) -> u32 {
         const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());

@@ -52,9 +52,8 @@ impl FaultGenerator {
 
     /// Picks the next random fault for an unscripted (fully random) scenario. Returns `None` if no kind is enabled.
     ///
-    /// The fault suits any cluster size and lasts up to 15 minutes. It may be of any kind that was passed to
-    /// [`FaultGenerator::new`]. Unlike other scenarios, unscripted ones also use the kinds whose
-    /// [`is_drawn`](chaos::faults::FaultDefinition::is_drawn) is false.
+    /// The fault suits any cluster size and lasts up to 15 minutes. Every kind passed to [`FaultGenerator::new`] is
+    /// eligible, including the kinds that other generated scenarios never pick at random.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }
@@ -71,8 +70,8 @@ impl FaultGenerator {
         self.random.random_bool(probability)
     }
 
-    /// Picks a random fault and its trigger. The trigger is either a delay of at most `max_delay`, or the cluster reaching
-    /// a randomly chosen state. Returns `None` if no fault kind is enabled.
+    /// Picks a random fault and its trigger. The trigger is either a delay of at most `max_delay`, or the cluster
+    /// reaching a randomly chosen state. Returns `None` if no fault kind is enabled.
     pub fn draw_scheduled_fault(&mut self, max_delay: Duration) -> Option<ScheduledFault> {
         let kind = *self.kinds.choose(&mut self.random)?;
         let target = self.draw_target();

@@ -16,8 +16,8 @@ const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
 /// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
 const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
-/// The longest that a slow-to-simulate fault lasts. Exceeds the node monitor grace period (50 s) and the operator's
-/// member timeout (60 s), so that the fault can still trigger both.
+/// The maximum duration of a fault that is expensive to simulate. It is still long enough to outlast the node monitor
+/// grace period (50 s) and the operator's member timeout (60 s).
 const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 
 /// Some faults are timed to end just before or just after one of these timeouts:
@@ -26,8 +26,8 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
 const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability that a seed enables a fault kind whose definition gives no probability (its `odds` field is 0). Only
-/// unscripted scenarios use such kinds.
+/// The default probability that an unscripted scenario enables a fault kind. It applies to kinds that set no
+/// probability of their own (`odds` is 0). Other scenarios do not pick those kinds.
 const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// Picks random faults for an unscripted scenario, which is one made of random user actions.

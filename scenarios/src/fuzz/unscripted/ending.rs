@@ -25,9 +25,10 @@ const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
 impl UnscriptedGenerator {
     /// Appends instructions that heal all faults, remove blocking annotations and quotas, and expect the cluster to
-    /// recover. They do not approve maintenance, because the operator must make repairs without that approval.
+    /// recover.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
+        // The user does not approve maintenance here: the operator must make repairs without that approval.
         self.push_if_valid(FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
         let patch = self.spec.remove_convergence_blockers();

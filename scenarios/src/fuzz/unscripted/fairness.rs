@@ -110,8 +110,8 @@ impl<'a> PassabilityChecker<'a> {
         };
         if !is_in_order {
             return Err(
-                "the check comes too early. The order must be `follow all advice`, `expect the \
-                 cluster recovers`, `expect the cluster converges`, then other checks",
+                "an expectation comes too early. The order must be `follow all advice`, `expect the \
+                 cluster recovers`, `expect the cluster converges`, then any other expectation",
             );
         }
         if !self.obstacles.is_empty() {
@@ -120,14 +120,15 @@ impl<'a> PassabilityChecker<'a> {
         }
         if INPUT_TABLE.validity(&self.spec) != SpecValidity::Valid || self.spec["size"] == 0 {
             return Err(
-                "the scenario expects a running cluster, but the spec has size 0 or may be invalid",
+                "the scenario expects a running cluster, but spec.size is 0 or the spec is not \
+                 known to be valid",
             );
         }
         match oracle {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
                 self.apply_patch(patch)?;
-                (self.spec != before).then_some(()).ok_or("the patch does not change the spec")
+                (self.spec != before).then_some(()).ok_or("the scenario expects an effect from a patch that changes nothing")
             }
             _ => Ok(()),
         }

@@ -36,9 +36,10 @@ use crate::{
 /// The fraction of unscripted scenarios that check only invariants, and end without waiting for the cluster to recover.
 const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
 
-/// The fraction of seeds that use only a few operations, on one or two spec fields. Some states are reached only by two
-/// specific operations in a row. With many operations to pick from, a third one would usually come in between and undo
-/// the first.
+/// The probability that a scenario is limited to a few kinds of operation and one or two spec fields.
+///
+/// The limit helps to reach states that need operation A directly followed by operation B. With many kinds to pick
+/// from, another operation would usually come in between and undo A.
 const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -82,7 +83,8 @@ struct UnscriptedGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// How many of the next waits to shorten to a few seconds, so that operations hit a cluster that is still starting.
+    /// The number of upcoming waits between operations that are capped at a few seconds. The cap makes operations hit a
+    /// cluster that is still starting.
     short_waits_left: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,
@@ -166,8 +168,8 @@ impl UnscriptedGenerator {
         self.lines.extend(Span::from_millis(millis).map(|it| Instruction::Do(Action::Wait(it))));
     }
 
-    /// Appends a random wait before the next operation. Most waits are short, so that operations overlap. A few last
-    /// minutes, to reach what the operator does only after it has waited for one or five minutes.
+    /// Appends a wait of random length before the next operation. Most waits are short, so that operations overlap.
+    /// Some take several minutes, so that the operator's one-minute and five-minute timeouts expire.
     fn push_random_wait(&mut self) {
         let millis = match self.random.random_range(0..100) {
             _ if self.short_waits_left > 0 => self.random.random_range(1..40) * 100,

@@ -23,7 +23,8 @@ enum RandomOperationKind {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static AnnotationEntry),
-    /// A user action from `inputs/table.yaml`, as `(scenario lines to pick one from, spec fields that must be set)`.
+    /// A user action defined in `inputs/table.yaml`. The first list holds scenario lines, of which one is picked at
+    /// random. The second holds the spec fields that the action requires.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
@@ -35,7 +36,8 @@ enum RandomOperationKind {
     RepeatAdvice,
 }
 
-/// The operations that are not in `inputs/table.yaml`, as `(operation, probability that a seed uses it, weight)`.
+/// The operations that are defined in code rather than in `inputs/table.yaml`. Each has the probability that a scenario
+/// enables it, and a weight that sets how often it is picked once enabled.
 const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
     (RandomOperationKind::Edit, 0.9, 6),
     (RandomOperationKind::EditAndUndo, 0.4, 2),
@@ -93,7 +95,8 @@ impl UnscriptedGenerator {
         chosen.map(|(operation, _, weight)| (operation, weight)).collect()
     }
 
-    /// Returns `(operation, weight)` for spec edits and for one or two other operations that the current spec allows.
+    /// Picks a small set of operations for a scenario: spec edits, plus one or two `candidates` that the current spec
+    /// allows. Returns each operation with its weight for random selection.
     fn choose_few_operations(
         &mut self,
         mut candidates: Vec<(RandomOperationKind, f64, u32)>,
@@ -164,7 +167,8 @@ impl UnscriptedGenerator {
         self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
     }
 
-    /// Sets the annotation `key` to a random valid value from `entry`, or may remove it if it is already set.
+    /// Appends an instruction that sets the annotation `key` to a random valid value, or that removes the annotation.
+    /// Returns whether an instruction was appended.
     fn push_annotation_change(&mut self, key: &'static str, entry: &AnnotationEntry) -> bool {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);

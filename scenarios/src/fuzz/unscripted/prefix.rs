@@ -12,7 +12,8 @@ use crate::{
 
 const FIXED_OPENING_PROBABILITY: f64 = 0.1;
 
-/// Sometimes picks a fixed opening sequence for the scenario, and merges the spec values that it needs into `spec`.
+/// Randomly decides whether the scenario starts with one of the predefined instruction sequences in `table.yaml`. If
+/// so, returns that sequence and sets the `spec` fields that the sequence needs.
 pub(super) fn maybe_choose_opening_sequence(
     random: &mut SmallRng,
     kinds: &[Fault],

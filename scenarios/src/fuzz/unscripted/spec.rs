@@ -1,5 +1,5 @@
-//! Generates random edits of the EtcdCluster spec. An edit is kept only if the input table says that the result is
-//! valid.
+//! Generates random edits of the EtcdCluster spec. An edit is kept only if the resulting spec is valid according to
+//! `inputs/table.yaml`.
 
 use chaos::json_path;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
@@ -13,8 +13,10 @@ use crate::{
 
 type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
-/// Returns the probability that `field` is set in the initial spec, not by a later edit. Fields with a delayed effect,
-/// such as a backup schedule, are usually set initially. Others are more often set later, to test a rollout.
+/// Returns the probability that `field` is already set when the cluster is created.
+///
+/// It is high for fields that take effect slowly, such as a backup schedule. It is lower for the rest, because setting
+/// them on a running cluster tests a rollout.
 fn initial_spec_probability(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
@@ -72,7 +74,8 @@ impl SpecGenerator {
         spec
     }
 
-    /// Restricts random edits to one or two spec fields with an immediate effect. Commonly used fields are preferred.
+    /// Restricts random edits to one or two spec fields, preferring commonly used ones. Never picks a field whose
+    /// effect is delayed, such as a backup schedule.
     pub(super) fn restrict_to_few_fields(&mut self, random: &mut SmallRng) {
         let fields = INPUT_TABLE.fields.iter();
         let rows = fields.filter(|(_, it)| !it.latent && it.when == WhenSettable::Always);
@@ -118,7 +121,7 @@ impl SpecGenerator {
         whole.into()
     }
 
-    /// Returns the spec as stored in the API server, including the current invalid value.
+    /// Returns the spec as stored in the API server: the valid spec, plus any invalid value that was set on purpose.
     fn spec_as_submitted(&self) -> Value {
         let mut written = self.valid.clone();
         if let Some((path, value)) = &self.mistake {
@@ -162,7 +165,7 @@ impl SpecGenerator {
         self.apply_change(|spec| _ = spec.replace_spec_if_allowed(previous, WhenSettable::Always))
     }
 
-    /// Merges a patch into the spec, if the result is valid. Returns whether the spec now has the patch's values.
+    /// Merges `patch` into the spec and returns true. If that change is not allowed, keeps the spec and returns false.
     pub(super) fn merge_patch_if_valid(&mut self, patch: &Value, when: WhenSettable) -> bool {
         let mut candidate = self.valid.clone();
         json_patch::merge(&mut candidate, patch);
@@ -177,7 +180,8 @@ impl SpecGenerator {
         self.apply_change(|spec| spec.mistake = Some((path, value)))
     }
 
-    /// Changes a random field that must immediately affect the cluster's Kubernetes objects, and returns the patch.
+    /// Makes a random spec edit and returns its patch. Picks only edits that a correct operator applies to the
+    /// cluster's Kubernetes objects right away.
     pub(super) fn edit_with_immediate_effect(
         &mut self,
         random: &mut SmallRng,
@@ -215,8 +219,10 @@ impl SpecGenerator {
         })
     }
 
-    /// Prepares the spec for recreating a deleted cluster: removes `bootstrap` and any deliberately invalid value. If
-    /// `may_restore` is true and the spec has a backup store, the new cluster may get random `bootstrap` settings.
+    /// Prepares the spec for recreating a deleted cluster. Removes `bootstrap` and any deliberately invalid value.
+    ///
+    /// `may_restore` allows new, random `bootstrap` settings that restore from the spec's backup store, if there is
+    /// one.
     pub(super) fn prepare_recreation(&mut self, may_restore: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");
@@ -289,8 +295,8 @@ fn set_random_values(spec: &mut Value, mut fields: Vec<FieldPathAndInputs>, rand
     }
 }
 
-/// Returns a field that must be added to `spec` because a field that is already set depends on it. If the dependency is
-/// a whole section of the spec, picks a random field in that section. Returns `None` if nothing is missing.
+/// Returns a field that is missing from `spec` although another field requires it, or `None` if there is none. If a
+/// whole section is missing, returns a random field of that section.
 fn missing_required_field(spec: &Value, random: &mut SmallRng) -> Option<FieldPathAndInputs> {
     let mut needs = INPUT_TABLE.fields_set_in(spec).flat_map(|(_, field)| &field.needs);
     let need = needs.find(|path| json_path::get(spec, path).is_none())?;
