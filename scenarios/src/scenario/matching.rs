@@ -25,7 +25,7 @@ pub struct SentenceMismatch {
 ///
 /// # Errors
 ///
-/// When the line matches no pattern that is allowed at `section`.
+/// When the line matches no pattern that is allowed in `section`.
 pub fn parse_statement(words: &[Word], section: FileSection) -> Result<Statement, SentenceMismatch> {
     match_sentence_or_alias(words, |sentence| sentence.places.contains(&section))
 }
@@ -140,7 +140,7 @@ fn invalid_placeholder_error(
     reason: Option<String>,
 ) -> SentenceMismatch {
     let first = words.get(word_index).map(|word| word.text.to_ascii_lowercase());
-    // In a fault target such as `the boss`, only the second word is wrong, so the error points word_index that word.
+    // In a fault target such as `the boss`, only the second word is wrong, so the error points at that word.
     let second = match first.as_deref() {
         _ if !matches!(slot, "member" | "peer") => &[][..],
         Some("the") => &["leader"],
