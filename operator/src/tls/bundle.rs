@@ -32,9 +32,9 @@ pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle
     entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
 }
 
-/// Parses one PEM block. `rest` is the text after its `BEGIN` line.
-fn parse_pem_block(rest: &str) -> Option<BundleEntry> {
-    let (content, _) = rest.split_once(PEM_END)?;
+/// Parses one PEM block. `after_begin` is the text after its `BEGIN` line.
+fn parse_pem_block(after_begin: &str) -> Option<BundleEntry> {
+    let (content, _) = after_begin.split_once(PEM_END)?;
     let original = format!("{PEM_BEGIN}{content}{PEM_END}\n");
     if let Ok(der) = CertificateDer::from_pem_slice(original.as_bytes()) {
         return Some(BundleEntry { der, pem: original });

@@ -44,29 +44,29 @@ impl fmt::Debug for TlsClient {
 }
 
 impl TlsClient {
-    /// Creates a TLS client that trusts the CAs in `authorities`. `own` is its client certificate, if any. `name` is
+    /// Creates a TLS client that trusts the CAs in `authorities`. `client_cert` is its client certificate, if any. `name` is
     /// the server name to expect. One client works for all members, because they share one server certificate.
     pub fn new(
         authorities: &[String],
-        own: Option<&CertKeyPair>,
+        client_cert: Option<&CertKeyPair>,
         name: &str,
     ) -> Result<Self, TlsError> {
         let name = ServerName::try_from(name.to_owned());
         let name = name.map_err(|error| TlsError::Name(error.to_string()))?;
-        Self::from_server_name(authorities, own, name, &[&TLS13])
+        Self::from_server_name(authorities, client_cert, name, &[&TLS13])
     }
 
-    /// Like [`Self::new`], but the expected server name is the first of `names` that the certificate `server` covers.
+    /// Like [`Self::new`], but the expected server name is the first of `names` that the certificate `server_cert` covers.
     pub fn from_server_certificate(
         authorities: &[String],
-        own: Option<&CertKeyPair>,
-        server: &str,
+        client_cert: Option<&CertKeyPair>,
+        server_cert: &str,
         names: &[String],
     ) -> Result<Self, TlsError> {
         Self::from_server_name(
             authorities,
-            own,
-            first_name_covered_by_cert(server, names)?,
+            client_cert,
+            first_name_covered_by_cert(server_cert, names)?,
             &[&TLS13],
         )
     }
@@ -75,10 +75,10 @@ impl TlsClient {
     /// has its own certificate, so call [`Self::for_host`] before connecting.
     pub(crate) fn for_external_members(
         authorities: &[String],
-        own: Option<&CertKeyPair>,
+        client_cert: Option<&CertKeyPair>,
     ) -> Result<Self, TlsError> {
         let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
-        Self::from_server_name(authorities, own, name, &[&TLS13, &TLS12])
+        Self::from_server_name(authorities, client_cert, name, &[&TLS13, &TLS12])
     }
 
     /// Returns a copy that expects a certificate for `host`, which is a DNS name or an IP address.
@@ -97,7 +97,7 @@ impl TlsClient {
 
     fn from_server_name(
         authorities: &[String],
-        own: Option<&CertKeyPair>,
+        client_cert: Option<&CertKeyPair>,
         name: ServerName<'static>,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, TlsError> {
@@ -106,12 +106,12 @@ impl TlsClient {
             .with_protocol_versions(versions)
             .map_err(invalid)?
             .with_root_certificates(build_root_store(authorities)?);
-        let mut config = match own {
+        let mut config = match client_cert {
             None => config.with_no_client_auth(),
-            Some(own) => {
-                let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes());
+            Some(client_cert) => {
+                let key = PrivateKeyDer::from_pem_slice(client_cert.key.as_bytes());
                 let key = key.map_err(|_| TlsError::NotAKey("tls.key"))?;
-                let presented = config.with_client_auth_cert(parse_chain(&own.certificate)?, key);
+                let presented = config.with_client_auth_cert(parse_chain(&client_cert.certificate)?, key);
                 presented.map_err(invalid)?
             }
         };
@@ -137,11 +137,11 @@ impl TlsClient {
         self.name.to_str().into_owned()
     }
 
-    /// Returns a tonic connector that opens TLS connections to the address `to`.
+    /// Returns a tonic connector that opens TLS connections to the address `address`.
     #[must_use]
     pub fn connector(
         &self,
-        to: impl ToSocketAddrs + Clone + Send + Sync + 'static,
+        address: impl ToSocketAddrs + Clone + Send + Sync + 'static,
     ) -> impl Service<
         Uri,
         Response = TokioIo<TlsStream<TcpStream>>,
@@ -151,9 +151,9 @@ impl TlsClient {
     + 'static {
         let tls = self.clone();
         service_fn(move |_| {
-            let (tls, to) = (tls.clone(), to.clone());
+            let (tls, address) = (tls.clone(), address.clone());
             async move {
-                let stream = TcpStream::connect(to).await?;
+                let stream = TcpStream::connect(address).await?;
                 stream.set_nodelay(true)?;
                 tls.handshake(stream).await.map(TokioIo::new)
             }

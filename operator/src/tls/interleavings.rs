@@ -163,7 +163,7 @@ impl RotationModel {
 
 fn desired_certificates(
     signers: &ClusterCas,
-    members_know: bool,
+    members_loaded_ca_bundles: bool,
     now: Timestamp,
 ) -> DesiredCertificates<'_> {
     DesiredCertificates {
@@ -172,7 +172,7 @@ fn desired_certificates(
         names: &[],
         joined: None,
         peer_names: &[],
-        members_know,
+        members_know: members_loaded_ca_bundles,
         members_show: true,
         now,
     }

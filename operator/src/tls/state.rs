@@ -39,12 +39,12 @@ pub struct CertificatesState {
 }
 
 impl Certificates {
-    /// Returns a result with no usable certificates and `why` as the error.
+    /// Returns a result with no usable certificates and `reason` as the error.
     #[must_use]
-    pub fn unavailable(why: String) -> Self {
+    pub fn unavailable(reason: String) -> Self {
         let state = CertificatesState {
             not_after: None,
-            trouble: Some(why),
+            trouble: Some(reason),
             note: None,
             useless: BTreeSet::new(),
         };

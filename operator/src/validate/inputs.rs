@@ -30,12 +30,12 @@ pub(crate) struct EtcdRelease {
 }
 
 impl CurrentMemberConfig {
-    /// Reads the members' configuration from the cluster's status. Uses `domain` only if the cluster is new.
-    pub(crate) fn from_status(cluster: &EtcdCluster, domain: &str) -> Self {
+    /// Reads the members' configuration from the cluster's status. Uses `default_domain` only if the cluster is new.
+    pub(crate) fn from_status(cluster: &EtcdCluster, default_domain: &str) -> Self {
         let status = cluster.status.as_ref();
         let recorded = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);
         Self {
-            domain: domain_from_status(cluster).unwrap_or(domain).to_owned(),
+            domain: domain_from_status(cluster).unwrap_or(default_domain).to_owned(),
             peers: recorded.or(cluster.is_bootstrapped().then_some(PeerConnections::Plain)),
             may_go_back: false,
             held: None,

@@ -123,30 +123,30 @@ fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     windows.chain(suites).chain(others).collect()
 }
 
-/// Copies the backup encryption settings of the current spec (`written`) into the last valid cluster (`earlier`).
-/// Returns the updated copy, or `None` in any of these cases: `written` has no encryption settings, `written` has an
+/// Copies the backup encryption settings of the current spec (`current`) into the last valid cluster (`last_valid`).
+/// Returns the updated copy, or `None` in any of these cases: `current` has no encryption settings, `current` has an
 /// error that affects backups, or the copy is invalid.
 fn with_current_encryption(
-    written: &EtcdClusterSpec,
-    earlier: &EtcdCluster,
+    current: &EtcdClusterSpec,
+    last_valid: &EtcdCluster,
 ) -> Option<EtcdCluster> {
     let is_clear =
-        !written.encryption_unclear && !written.refused.iter().any(SpecError::affects_backups);
-    let encryption = written.backup.as_ref()?.encryption.clone().filter(|_| is_clear)?;
-    let mut cluster = earlier.clone();
+        !current.encryption_unclear && !current.refused.iter().any(SpecError::affects_backups);
+    let encryption = current.backup.as_ref()?.encryption.clone().filter(|_| is_clear)?;
+    let mut cluster = last_valid.clone();
     cluster.spec.backup.as_mut()?.encryption = Some(encryption);
     validate_without_template_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups if the current, invalid spec (`written`) asks for encryption and the last valid spec (`earlier`)
-/// does not. Backups under `earlier` would be unencrypted, and could leak secrets that the user believes to be
-/// protected. Modifies `earlier`, and returns whether backups were suspended.
-fn suspend_unencrypted_backups(written: &EtcdClusterSpec, earlier: &mut EtcdClusterSpec) -> bool {
+/// Suspends backups if the current, invalid spec (`current`) asks for encryption and the last valid spec (`last_valid`)
+/// does not. Backups under `last_valid` would be unencrypted, and could leak secrets that the user believes to be
+/// protected. Modifies `last_valid`, and returns whether backups were suspended.
+fn suspend_unencrypted_backups(current: &EtcdClusterSpec, last_valid: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
-    let suspends = (written.encryption_unclear || encrypts(written)) && !encrypts(earlier);
-    earlier.encryption_unclear = suspends;
-    if let Some(options) = earlier.backup.as_mut().filter(|_| suspends) {
+    let suspends = (current.encryption_unclear || encrypts(current)) && !encrypts(last_valid);
+    last_valid.encryption_unclear = suspends;
+    if let Some(options) = last_valid.backup.as_mut().filter(|_| suspends) {
         options.continuous = None;
     }
     suspends

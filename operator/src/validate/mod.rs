@@ -214,30 +214,30 @@ struct VersionChoice {
 fn choose_version(
     spec: &EtcdClusterSpec,
     running: Option<RunningVersions>,
-    target: EtcdVersion,
+    spec_version: EtcdVersion,
 ) -> Result<VersionChoice, InvalidSpec> {
-    let target_image = image_for_version(&spec.image, target, target);
+    let target_image = image_for_version(&spec.image, spec_version, spec_version);
     let Some(running) = running else {
         let image = target_image?;
-        target.check_known_bugs()?;
+        spec_version.check_known_bugs()?;
         return Ok(VersionChoice {
-            version: target,
+            version: spec_version,
             version_refused: None,
             refused: None,
             downgrade: None,
             image,
         });
     };
-    let path = running.check_change_to(target);
+    let path = running.check_change_to(spec_version);
     let (version, downgrade) = match (&target_image, path) {
-        (Ok(image), Ok(())) if running.is_minor_downgrade(target) => {
-            (running.latest, Some(DowngradeTarget { to: target, image: image.clone() }))
+        (Ok(image), Ok(())) if running.is_minor_downgrade(spec_version) => {
+            (running.latest, Some(DowngradeTarget { to: spec_version, image: image.clone() }))
         }
-        (Ok(_), Ok(())) => (target, None),
+        (Ok(_), Ok(())) => (spec_version, None),
         _ => (running.latest, None),
     };
     let image = match &target_image {
-        Ok(_) => image_for_version(&spec.image, target, version)?,
+        Ok(_) => image_for_version(&spec.image, spec_version, version)?,
         Err(_) => format!("{}:v{version}", image_repository(&spec.image)),
     };
     let version_refused = path.err().filter(|_| target_image.is_ok());
@@ -279,22 +279,22 @@ pub(crate) fn image_repository(image: &str) -> &str {
 }
 
 /// Returns the image for etcd version `member_version`. This is normally `image` with the tag `v{member_version}`. As
-/// an exception, if `member_version` equals the spec's version (`target`), any tag or digest in `image` is kept,
+/// an exception, if `member_version` equals the spec's version (`spec_version`), any tag or digest in `image` is kept,
 /// because the user's registry may have its own tag format.
 fn image_for_version(
     image: &str,
-    target: EtcdVersion,
+    spec_version: EtcdVersion,
     member_version: EtcdVersion,
 ) -> Result<String, InvalidSpec> {
     let repository = image_repository(image);
     let tag = &image[repository.len()..];
-    if tag.is_empty() || target != member_version {
+    if tag.is_empty() || spec_version != member_version {
         return Ok(format!("{repository}:v{member_version}"));
     }
     match version_from_image(image) {
-        Some(version) if version != target => {
+        Some(version) if version != spec_version => {
             let tag = tag.trim_start_matches(':').split('@').next();
-            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: target })
+            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: spec_version })
         }
         _ => Ok(image.to_owned()),
     }

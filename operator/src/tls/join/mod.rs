@@ -84,12 +84,12 @@ pub(crate) enum InvalidJoinSecret {
 }
 
 impl JoinCredentials {
-    /// Parses and validates the join Secret. `value` looks up one key of the Secret.
+    /// Parses and validates the join Secret. `secret_value` looks up one key of the Secret.
     pub(crate) fn parse<'a>(
-        value: impl Fn(&str) -> Option<&'a [u8]>,
+        secret_value: impl Fn(&str) -> Option<&'a [u8]>,
     ) -> Result<Self, InvalidJoinSecret> {
         let text = |key: &str| {
-            let text = String::from_utf8_lossy(value(key)?).into_owned();
+            let text = String::from_utf8_lossy(secret_value(key)?).into_owned();
             (!text.trim().is_empty()).then_some(text)
         };
         let needs = [
@@ -104,7 +104,7 @@ impl JoinCredentials {
         if let Some((has, lacks)) = needs.find(|(a, b)| text(a).is_some() && text(b).is_none()) {
             return Err(InvalidJoinSecret::Incomplete { has, lacks });
         }
-        let bundle = |key: &'static str| parse_bundle(key, value(key).unwrap_or_default());
+        let bundle = |key: &'static str| parse_bundle(key, secret_value(key).unwrap_or_default());
         let (server_cas, peers) = (bundle("ca.crt")?, bundle("peer-ca.crt")?);
         let chain = [bundle("tls.crt")?.concat()];
         let client =
@@ -206,10 +206,10 @@ fn parse_bundle(key: &'static str, file: &[u8]) -> Result<Vec<String>, InvalidJo
     is_valid.then_some(all).ok_or(InvalidJoinSecret::NotABundle(key))
 }
 
-pub(super) fn extend_without_duplicates(all: &mut Vec<String>, more: &[String]) {
-    for item in more {
-        if !all.contains(item) {
-            all.push(item.clone());
+pub(super) fn extend_without_duplicates(list: &mut Vec<String>, additions: &[String]) {
+    for item in additions {
+        if !list.contains(item) {
+            list.push(item.clone());
         }
     }
 }
@@ -218,12 +218,12 @@ pub(super) fn extend_without_duplicates(all: &mut Vec<String>, more: &[String]) 
 fn find_cert_for_key(
     certificates: &[String],
     key_pem: &str,
-    key: &'static str,
-    certificate: &'static str,
+    key_file_name: &'static str,
+    cert_file_name: &'static str,
 ) -> Result<CertKeyPair, InvalidJoinSecret> {
     let pair = |it: &String| CertKeyPair { certificate: it.clone(), key: key_pem.to_owned() };
     let found = certificates.iter().map(pair).find(CertKeyPair::is_well_formed);
-    found.ok_or(InvalidJoinSecret::KeyMismatch { key, certificate })
+    found.ok_or(InvalidJoinSecret::KeyMismatch { key: key_file_name, certificate: cert_file_name })
 }
 
 /// If `signer` is an intermediate CA, appends it to the chain of `leaf`. External members may trust only the root CA.

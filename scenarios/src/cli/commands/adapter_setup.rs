@@ -102,9 +102,9 @@ pub(super) fn prepare_world_for_run(
 }
 
 pub(super) fn into_prepared_world(
-    entered: Result<PrepareOutcome, WorldSetupError>,
+    setup_result: Result<PrepareOutcome, WorldSetupError>,
 ) -> Result<PreparedWorld, CommandError> {
-    match entered {
+    match setup_result {
         Ok(PrepareOutcome::Here(world)) => Ok(world),
         Ok(PrepareOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
         Err(error) => Err(CommandError::BadInput(error.to_string())),

@@ -126,25 +126,25 @@ fn plan_runs(
 
 fn plan_run(
     options: &cli::ScoreCardArgs,
-    card: usize,
-    (story, seed): (&str, u64),
-    number: usize,
+    card_index: usize,
+    (scenario, seed): (&str, u64),
+    run_number: usize,
 ) -> PlannedRun {
-    let (operator, adapter) = (&options.operator[card], options.adapter[card].to_string_lossy());
-    let args = ["run", story, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
+    let (operator, adapter) = (&options.operator[card_index], options.adapter[card_index].to_string_lossy());
+    let args = ["run", scenario, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
     let mut args = args.map(str::to_owned).to_vec();
     args.push(seed.to_string());
     let plain = |path: &Path| {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
         stem.replace(|c: char| !c.is_alphanumeric(), "-")
     };
-    let (html, name) = (options.html.as_deref(), plain(Path::new(story)));
-    let link = html.map(|html| format!("{}-runs/{number}-{name}.html", plain(html)));
+    let (html, name) = (options.html.as_deref(), plain(Path::new(scenario)));
+    let link = html.map(|html| format!("{}-runs/{run_number}-{name}.html", plain(html)));
     let page = html.zip(link.as_ref()).map(|(html, link)| html.with_file_name(link));
     let reproduce = format!("scenarios {}", reproduce::join(&args));
     let scored =
-        ScoredRun { story: story.to_owned(), seed, reproduce, page: link, ..ScoredRun::default() };
-    PlannedRun { card, args, page, scored }
+        ScoredRun { story: scenario.to_owned(), seed, reproduce, page: link, ..ScoredRun::default() };
+    PlannedRun { card: card_index, args, page, scored }
 }
 
 async fn execute_runs(
@@ -213,19 +213,19 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), Comman
 fn write_html_page(
     options: &cli::ScoreCardArgs,
     cards: &[ScoreCard],
-    left: usize,
+    runs_left: usize,
 ) -> Result<(), CommandError> {
     let Some(path) = &options.html else { return Ok(()) };
-    write_output_file("html", path, &render_html(cards, &describe_score_card_setup(options, left)))
+    write_output_file("html", path, &render_html(cards, &describe_score_card_setup(options, runs_left)))
 }
 
-fn describe_score_card_setup(options: &cli::ScoreCardArgs, left: usize) -> String {
+fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> String {
     let seeds = match options.seeds {
         1 => "seed 1".to_owned(),
         last => format!("seeds 1 to {last}"),
     };
     let unfinished =
-        if left == 0 { String::new() } else { format!(". The results are incomplete: {left} runs \
+        if runs_left == 0 { String::new() } else { format!(". The results are incomplete: {runs_left} runs \
             remaining") };
     format!(
         "run by scenarios version {} against a simulated cluster (--world serve), {seeds}{unfinished}",

@@ -78,16 +78,16 @@ impl SoakRun {
         self.last["world_s"].as_f64().unwrap_or_default() / SECONDS_PER_DAY
     }
 
-    fn number_in_last_report(&self, pointer: &str) -> f64 {
-        self.last.pointer(pointer).and_then(Value::as_f64).unwrap_or_default()
+    fn number_in_last_report(&self, json_pointer: &str) -> f64 {
+        self.last.pointer(json_pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
-    fn format_per_day(&self, pointer: &str) -> String {
-        self.format_scaled_metric(pointer, self.simulated_days().max(f64::EPSILON))
+    fn format_per_day(&self, json_pointer: &str) -> String {
+        self.format_scaled_metric(json_pointer, self.simulated_days().max(f64::EPSILON))
     }
 
-    fn format_scaled_metric(&self, pointer: &str, divisor: f64) -> String {
-        format!("{:.1}", self.number_in_last_report(pointer) / divisor)
+    fn format_scaled_metric(&self, json_pointer: &str, divisor: f64) -> String {
+        format!("{:.1}", self.number_in_last_report(json_pointer) / divisor)
     }
 }
 

@@ -51,8 +51,8 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     Ok(Verdict::Pass)
 }
 
-fn io_error_mapper(doing: &'static str) -> impl FnOnce(io::Error) -> CommandError {
-    move |error| operation_error(format!("{doing}: {error}"))
+fn io_error_mapper(operation: &'static str) -> impl FnOnce(io::Error) -> CommandError {
+    move |error| operation_error(format!("{operation}: {error}"))
 }
 
 fn run_twice(

@@ -75,12 +75,12 @@ impl From<LoadError> for CommandError {
     }
 }
 
-fn bad_input(why: impl Display) -> CommandError {
-    CommandError::BadInput(format!("error: {why}"))
+fn bad_input(reason: impl Display) -> CommandError {
+    CommandError::BadInput(format!("error: {reason}"))
 }
 
-fn operation_error(what: impl Display) -> CommandError {
-    CommandError::Cannot(format!("error: failed to {what}"))
+fn operation_error(failed_operation: impl Display) -> CommandError {
+    CommandError::Cannot(format!("error: failed to {failed_operation}"))
 }
 
 /// Loads the scenarios that `names` select, or all built-in ones if there are no names.

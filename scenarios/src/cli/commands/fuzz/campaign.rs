@@ -95,16 +95,16 @@ impl<'a> Campaign<'a> {
         WorkerPool { jobs, arguments: campaign_worker_args(self.options), limit }
     }
 
-    /// Runs the campaign: records `first` (results of runs already done), reruns this shard's saved failures, and then
+    /// Runs the campaign: records `earlier_results` (results of runs already done), reruns this shard's saved failures, and then
     /// runs `tasks`. Only `tasks` are subject to the time limit, so that no regression test is skipped.
     pub(super) fn run(
         &mut self,
-        first: Vec<TaskResult>,
+        earlier_results: Vec<TaskResult>,
         tasks: impl Iterator<Item = WorkerTask> + Send,
     ) -> Result<(), CommandError> {
         self.began = real_monotonic_time();
         let mut continues = true;
-        for result in first {
+        for result in earlier_results {
             continues &= self.record_task_result(result)?;
         }
         let saved = self.options.shard.select_shard_items(self.saved_failures.regression_tasks());

@@ -55,8 +55,8 @@ pub(super) struct ShardResults {
 }
 
 impl ShardResults {
-    /// Reads all result files under `folders`, recursively. Only accepts results produced by `build`.
-    pub(super) fn read(folders: &[PathBuf], build: &str) -> Self {
+    /// Reads all result files under `folders`, recursively. Only accepts results produced by `expected_build`.
+    pub(super) fn read(folders: &[PathBuf], expected_build: &str) -> Self {
         let mut shards = Self::default();
         for folder in folders {
             match result_files(folder) {
@@ -65,7 +65,7 @@ impl ShardResults {
                 }
                 Ok(files) => {
                     for file in files {
-                        let problem = shards.add_result_file(file, build).err();
+                        let problem = shards.add_result_file(file, expected_build).err();
                         shards.problems.extend(problem.map(|problem| *problem));
                     }
                 }
@@ -82,7 +82,7 @@ impl ShardResults {
         self.results.values().next().map(|(_, result)| result)
     }
 
-    fn add_result_file(&mut self, path: PathBuf, own: &str) -> Result<(), Box<ShardError>> {
+    fn add_result_file(&mut self, path: PathBuf, expected_build: &str) -> Result<(), Box<ShardError>> {
         let bytes = fs::read(&path)
             .map_err(|source| ShardError::Unreadable { path: path.clone(), source })?;
         let result: ShardResult = serde_json::from_slice(&bytes)
@@ -91,8 +91,8 @@ impl ShardResults {
             let (shard, count) = (result.shard, result.shards);
             return Err(ShardError::InvalidNumber { path, shard, count }.into());
         }
-        if result.build != own {
-            let (build, own) = (result.build, own.to_owned());
+        if result.build != expected_build {
+            let (build, own) = (result.build, expected_build.to_owned());
             return Err(ShardError::OtherBuild { path, build, own }.into());
         }
         if let Some((first, other)) = self.results.values().next() {
@@ -134,11 +134,11 @@ impl ShardResults {
     }
 }
 
-fn missing_shards_error(previous: u64, last: u64, count: u64) -> Option<ShardError> {
-    match last - previous {
+fn missing_shards_error(last_present: u64, last_missing: u64, count: u64) -> Option<ShardError> {
+    match last_missing - last_present {
         0 => None,
-        1 => Some(ShardError::Missing(format!("{last}/{count}"))),
-        _ => Some(ShardError::MissingRange { first: previous + 1, last, count }),
+        1 => Some(ShardError::Missing(format!("{last_missing}/{count}"))),
+        _ => Some(ShardError::MissingRange { first: last_present + 1, last: last_missing, count }),
     }
 }
 

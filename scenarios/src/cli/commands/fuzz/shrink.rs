@@ -59,10 +59,10 @@ impl Campaign<'_> {
     fn shrink_and_save(
         &mut self,
         found: FuzzFailure,
-        time: Duration,
+        time_limit: Duration,
     ) -> Result<FuzzFailure, CommandError> {
         let SmallestFailure { scenario, answer, tried } =
-            self.find_smallest_scenario(&found, time)?;
+            self.find_smallest_scenario(&found, time_limit)?;
         let mut shrunk = FuzzFailure { tried, shrink_skipped: false, ..found };
         if let Some(answer) = answer {
             let scenario =
@@ -78,14 +78,14 @@ impl Campaign<'_> {
     fn find_smallest_scenario(
         &mut self,
         found: &FuzzFailure,
-        time: Duration,
+        time_limit: Duration,
     ) -> Result<SmallestFailure, CommandError> {
         let seed = found.attempt.seed;
         let run = Duration::from_secs(self.options.limit_s);
-        let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time, run };
+        let limits = ShrinkLimits { tries: MAX_SHRINK_ATTEMPTS, time: time_limit, run };
         eprintln!(
             "seed {seed}: shrinking for at most {} to find a smaller scenario that still fails",
-            format_short_duration(time)
+            format_short_duration(time_limit)
         );
         let saved = self.saved_scenario(seed)?;
         let scenario = Scenario { story: Vec::new(), run_as: ScenarioOptions::default(), ..saved };
