@@ -14,7 +14,7 @@ pub(crate) struct InvalidBundle;
 
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
-    /// The certificate as PEM. Valid PEM input is not re-encoded, because that could change the pod template hash.
+    /// The certificate as PEM. Valid input is kept as written, because this text can affect the pod template hash.
     pub(crate) pem: String,
 }
 

@@ -20,7 +20,7 @@ use x509_parser::{
 
 use super::{CertKeyPair, TlsError, hex};
 
-/// A server certificate for the members that the user or cert-manager provides.
+/// A server certificate that comes from the user or cert-manager, instead of being issued by the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExternalCertificate {
     pub server: CertKeyPair,
@@ -184,7 +184,7 @@ pub(super) fn ca_name_suffix(key: &[u8]) -> String {
     format!("-ca-{}", hex::encode(&Sha1::digest(key)[..4]))
 }
 
-/// Returns the cluster for which the operator generated this CA, or `None` for any other CA.
+/// Extracts the EtcdCluster's name from the common name of an operator-generated CA. Returns `None` for any other CA.
 pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
     let made = inspect_leaf(authority, |it| {
         let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
@@ -198,7 +198,8 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
     inspect_leaf(certificate, collect_alt_names)
 }
 
-/// Tenants can edit both a chain and the CAs that it is checked against, so without a limit the work would be quadratic.
+/// The maximum number of certificates in a chain whose signatures are checked. Each is checked against every CA, and
+/// users control both lists. Without a limit, they could cause quadratic work.
 const MAX_CHECKED_CHAIN_LENGTH: usize = 16;
 
 pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {

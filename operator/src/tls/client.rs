@@ -44,7 +44,7 @@ impl fmt::Debug for TlsClient {
 }
 
 impl TlsClient {
-    /// Creates a TLS client that trusts the CAs in `authorities`. `client_cert` is its client certificate, if any. `name` is
+    /// Creates a TLS client that trusts the CAs in `authorities`. It presents `client_cert`, if given. `name` is
     /// the server name to expect. One client works for all members, because they share one server certificate.
     pub fn new(
         authorities: &[String],
@@ -56,7 +56,8 @@ impl TlsClient {
         Self::from_server_name(authorities, client_cert, name, &[&TLS13])
     }
 
-    /// Like [`Self::new`], but the expected server name is the first of `names` that the certificate `server_cert` covers.
+    /// Creates a TLS client for members that serve the PEM certificate `server_cert`. The expected server name is the
+    /// first of `names` for which that certificate is valid. See [`Self::new`] for the other parameters.
     pub fn from_server_certificate(
         authorities: &[String],
         client_cert: Option<&CertKeyPair>,
@@ -120,7 +121,8 @@ impl TlsClient {
         Ok(Self { config: Arc::new(config), name, presented: Arc::default() })
     }
 
-    /// Returns a copy for connecting to another server, with [`Self::presented_certificate`] reset to `None`.
+    /// Returns a copy for connecting to another server. The copy forgets the certificate that the previous server
+    /// presented (see [`Self::presented_certificate`]).
     #[must_use]
     pub fn clone_for_new_server(&self) -> Self {
         Self { presented: Arc::default(), ..self.clone() }
@@ -137,7 +139,7 @@ impl TlsClient {
         self.name.to_str().into_owned()
     }
 
-    /// Returns a tonic connector that opens TLS connections to the address `address`.
+    /// Returns a tonic connector that opens TLS connections to `address`.
     #[must_use]
     pub fn connector(
         &self,

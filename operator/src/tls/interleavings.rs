@@ -24,11 +24,11 @@ enum RotationEvent {
     Seconds(i64),
     /// A member restarts and loads the current CA bundles.
     Restart(usize),
-    /// The kubelet updates one pod's mounted Secret. Holds a member's index, or `MEMBER_COUNT` for the client pod.
+    /// The kubelet updates the mounted Secret of the pod with this index. The client pod has index `MEMBER_COUNT`.
     RefreshFiles(usize),
     /// The user deletes the CA Secret.
     ReplaceCa,
-    /// Pending rotations finish, then this many days pass.
+    /// The clock advances by this many days, after any certificate rotation in progress has finished.
     Days(i64),
 }
 
@@ -49,9 +49,9 @@ struct RotationModel {
     signers: ClusterCas,
     /// Each generation of certificates, with the time at which it came into use.
     history: Vec<(Timestamp, ActiveCertificates)>,
-    /// Which entry of `history` each pod sees in its mounted Secret: one index per member, then one for the client.
+    /// The certificates that each pod sees in its mounted Secret, as an index into `history`. The client pod is last.
     files: [usize; MEMBER_COUNT + 1],
-    /// For each member, the index of the `history` entry whose CA bundles the member loaded at startup.
+    /// The CA bundles that each member loaded at startup, as an index into `history`.
     lists: [usize; MEMBER_COUNT],
     signed: BTreeMap<(String, String), bool>,
 }

@@ -65,6 +65,6 @@ pub enum TlsError {
     /// The certificate does not match its key, or fails verification.
     #[error("the certificate cannot be used: {0}")]
     Unsound(String),
-    #[error("{0} is not a DNS name")]
+    #[error("{0:?} is not a valid DNS name, so it cannot be used for TLS")]
     Name(String),
 }

@@ -11,17 +11,17 @@ use super::{ExternalAccess, TlsClient};
 pub struct Certificates {
     /// The operator's TLS client for connecting to members.
     pub client: Option<TlsClient>,
-    /// ID of the CA bundle that members should trust, if they require client certificates.
+    /// The ID of the CA bundle with which members should verify client certificates, where those are required.
     pub accepted: Option<String>,
     /// Certificate details for the cluster's status. `None` if TLS is not used.
     pub state: Option<CertificatesState>,
-    /// Maps the name of each etcd user that has no client certificate of its own to the reason why.
+    /// The etcd users that have no client certificate of their own, as a map from user name to reason.
     pub users_without: BTreeMap<String, String>,
     /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
     /// The TLS clients and credentials for connecting to the existing etcd cluster that this cluster joined.
     pub external: ExternalAccess,
-    /// Whether members trust the peer CA of a joined cluster.
+    /// Whether members trust the peer CA of the existing etcd cluster that they joined (`spec.bootstrap.join`).
     pub trusts_joined_peers: bool,
 }
 
@@ -34,7 +34,8 @@ pub struct CertificatesState {
     pub trouble: Option<String>,
     /// Advice for the user if the certificates are valid but need attention, for example because of a legacy key type.
     pub note: Option<String>,
-    /// The IDs of the CA bundles that members were started with but that contain none of the cluster's current CAs.
+    /// The IDs of obsolete CA bundles that members loaded at startup. A bundle is obsolete if it contains none of the
+    /// cluster's current CAs.
     pub useless: BTreeSet<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Keeps client certificates required while the cluster has EtcdUsers, even if a spec edit makes certificates optional.
-//! The edit would lock those users out, because they log in by certificate only.
+//! Prevents a spec edit from making client certificates optional while the cluster has EtcdUsers. Those users log in by
+//! certificate only, so the edit would lock them out.
 //!
-//! A newly started operator has not read the EtcdUsers yet, so it also holds the edit back. The exception is an edit
-//! that the previous operator process had already begun to roll out: that rollout continues.
+//! After a restart, the operator does not yet know whether EtcdUsers exist, so it defers such an edit until it has
+//! listed them. A rollout that began before the restart continues.
 
 use std::sync::Arc;
 
@@ -53,7 +53,8 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
     (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
 }
 
-/// Keeps client certificates enabled after joining a cluster with etcd authentication: the operator logs in with one.
+/// Keeps client certificates enabled if the operator needs one to log in to etcd. That is the case after joining an
+/// existing cluster that has etcd authentication enabled.
 pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluster: &EtcdCluster) {
     let authenticates = cluster.status.as_ref().is_some_and(|it| it.join.authentication);
     desired.has_joined_authentication = authenticates;

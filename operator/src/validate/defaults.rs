@@ -1,8 +1,7 @@
-//! Finds out which set of default etcd settings a cluster was created with, and applies those defaults.
+//! Applies the default etcd settings that a cluster was created with.
 //!
-//! An annotation names the set. Without the annotation, a new cluster gets the latest set, and a cluster from an early
-//! operator release keeps etcd's built-in defaults. A missing StatefulSet does not prove that a cluster is new, because
-//! the operator's cache may be stale. So the ConfigMap and the status are checked too.
+//! The defaults differ between operator releases, so an annotation records which ones a cluster uses. Without the
+//! annotation, a new cluster gets the latest defaults, and an existing cluster keeps etcd's built-in ones.
 
 use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim, apimachinery::pkg::api::resource::Quantity,
@@ -22,8 +21,8 @@ use crate::{
     },
 };
 
-/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". Leaving
-/// the annotation out would be ambiguous, because PVCs from earlier operator releases do not have it either.
+/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". An
+/// explicit value distinguishes such a PVC from one that an earlier operator release created without the annotation.
 const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
@@ -52,7 +51,8 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     desired.claims.annotations.insert(LARGEST_SPEC_SIZE_ANNOTATION.to_owned(), size.0);
 }
 
-/// Whether `claim` has a different StorageClass or a larger size than the spec. A manual expansion does not count.
+/// Whether the PVC `claim` has another StorageClass than the spec, or is larger than the spec asks for. A PVC that is
+/// larger only because the user expanded it directly still matches the spec.
 fn differs_from_spec(
     claim: &PersistentVolumeClaim,
     desired: &Desired,
@@ -66,14 +66,14 @@ fn differs_from_spec(
     class.zip(has).is_some_and(|(class, has)| class != has) || was_lowered && is_larger
 }
 
-/// Returns the highest value that `spec.storage.size` has ever had. Each PVC records the highest value so far in an
-/// annotation. If a PVC has none, the size in the StatefulSet's claim template is used. The value is capped at the size
-/// that the PVC requests now, so that an expansion does not count if it failed and the user reverted it.
+/// Returns the highest value that `spec.storage.size` has ever had, as recorded in an annotation on the PVCs.
 fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
+    // A PVC without the annotation falls back to the size in the StatefulSet's claim template.
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
     let earlier = live.claims.values().filter_map(|claim| {
         let recorded = claim.annotations().get(LARGEST_SPEC_SIZE_ANNOTATION).cloned().map(Quantity);
+        // Cap the value at the PVC's current request, to ignore a failed expansion that the user has reverted.
         Some(quantity::min_quantity(recorded.as_ref().or(initial)?, requested_size(claim)?).clone())
     });
     earlier.fold(desired.storage_size.clone(), |one, other| {
@@ -81,8 +81,10 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
     })
 }
 
-/// If the spec's etcd version is rejected, returns the StatefulSet's current image, which the members keep running. The
-/// image name cannot be derived from the running version, because each registry may have its own tag format.
+/// Returns the image that members keep running if the operator has rejected the spec's etcd version.
+///
+/// The image is read from the StatefulSet. It cannot be derived from the running version, because each registry may
+/// have its own tag format.
 fn image_if_version_rejected(
     cluster: &EtcdCluster,
     desired: &Desired,
@@ -103,10 +105,12 @@ fn image_if_version_rejected(
     is_same_version.then_some(image)
 }
 
-/// Returns the cluster's set of default etcd settings, as annotated on its StatefulSet, or else its ConfigMap or PVCs.
+/// Returns which default etcd settings the cluster uses. Looks for the annotation that records them on the StatefulSet,
+/// then on the ConfigMap, then on the PVCs.
 fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> EtcdOptionDefaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
+    // A missing StatefulSet alone does not prove that the cluster is new, because the operator's cache may be stale.
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
     let name = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
     let name = name.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
@@ -127,9 +131,12 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
     wants_join && (!cluster.is_bootstrapped() || status.is_some_and(|it| it.guest))
 }
 
-/// Returns the volume size in bytes from which etcd's backend quota is computed. This is normally the largest volume,
-/// so a larger size in the spec counts only once a volume has grown. While volumes are being replaced (`is_replacing`),
-/// it is the smallest volume, so that etcd raises its NOSPACE alarm before that disk is full.
+/// Returns the volume size in bytes from which etcd's backend quota is computed.
+///
+/// Normally uses the largest existing volume. Raising `spec.storage.size` thus has no effect until a volume has grown.
+///
+/// Uses the smallest volume while volumes are being replaced (`is_replacing`). etcd then raises its NOSPACE alarm
+/// before that volume is full.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects, is_replacing: bool) -> i128 {
     let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

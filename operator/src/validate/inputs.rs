@@ -15,11 +15,11 @@ use crate::{
 pub(crate) struct CurrentMemberConfig {
     /// The Kubernetes cluster domain in the members' DNS names.
     pub(crate) domain: String,
-    /// Whether peer connections use TLS. `None` before bootstrap.
+    /// The kind of connection between members: plaintext or TLS. `None` before bootstrap.
     pub(crate) peers: Option<PeerConnections>,
     /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
-    /// The etcd version and image to keep running while the cluster is repaired, instead of those in the spec.
+    /// The etcd version and image that override the spec's while the cluster is being repaired.
     pub(crate) held: Option<EtcdRelease>,
 }
 
@@ -30,7 +30,8 @@ pub(crate) struct EtcdRelease {
 }
 
 impl CurrentMemberConfig {
-    /// Reads the members' configuration from the cluster's status. Uses `default_domain` only if the cluster is new.
+    /// Reads the members' configuration from the cluster's status. A new cluster has no DNS domain in its status yet,
+    /// and gets `default_domain`.
     pub(crate) fn from_status(cluster: &EtcdCluster, default_domain: &str) -> Self {
         let status = cluster.status.as_ref();
         let recorded = status.and_then(|it| it.tls.as_ref()).map(|tls| tls.peers);

@@ -19,8 +19,8 @@ use crate::{
     resources::LAST_VALID_SPEC_ANNOTATION,
 };
 
-/// The spec fields to copy from the last valid spec if the API server dropped them because an older CRD is installed.
-/// `bootstrap` is not copied, because it matters only when the cluster is created.
+/// The spec fields to restore from the last valid spec after an older CRD has pruned them. `bootstrap` is not restored,
+/// because it matters only when the cluster is created.
 const FIELDS_RESTORED_IF_PRUNED: [&str; 6] =
     ["tls", "networkPolicy", "backup", "defragmentation", "maintenance", "clientService"];
 
@@ -28,7 +28,7 @@ const FIELDS_RESTORED_IF_PRUNED: [&str; 6] =
 #[derive(Serialize, Deserialize)]
 struct StoredLastValidSpec {
     generation: Option<i64>,
-    /// Fields of `spec` that an older CRD pruned from the EtcdCluster.
+    /// The names of the spec fields that the API server dropped from the EtcdCluster because an older CRD lacks them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost: Vec<String>,
     spec: Map<String, Value>,
@@ -37,13 +37,14 @@ struct StoredLastValidSpec {
 /// An EtcdCluster with its current spec if that is valid, or else with the last spec that was valid.
 pub(crate) struct LastValidSpec<'a> {
     pub(crate) cluster: Cow<'a, EtcdCluster>,
-    /// Why the operator is not using the EtcdCluster's spec as written, or `None` if it is.
+    /// The reason for falling back to the last valid spec. `None` if the current spec is used unchanged.
     why: Option<String>,
     note: Option<String>,
 }
 
 impl LastValidSpec<'_> {
-    /// Adds two things to `desired`: why the current spec is not in use, and the spec to save on the StatefulSet.
+    /// Copies the last valid spec into `desired`, to be saved in a StatefulSet annotation. If the operator is not using
+    /// the current spec, also copies the reason.
     pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -78,7 +79,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
         true => {
-            ". Until then, backups are suspended, because the new spec asks for encryption and \
+            ". Until then, backups are suspended. The new spec asks for encrypted backups, but \
              the last valid spec would store them unencrypted"
         }
         false => "",
@@ -92,9 +93,10 @@ pub(crate) fn resolve_valid_spec<'a>(
     })
 }
 
-/// Checks the spec against the validation rules that earlier operator releases did not have. Ignores any error that
-/// `last_valid_spec` has too. Otherwise an operator upgrade could make a running cluster's spec invalid, and the
-/// operator would stop repairing that cluster.
+/// Checks the spec against the validation rules that were added in later operator releases.
+///
+/// A running cluster may predate a rule that it violates. Rejecting its spec after an operator upgrade would stop all
+/// repairs. So errors that `last_valid_spec` also has are ignored.
 pub(super) fn check_newer_validation_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -114,7 +116,9 @@ pub(super) fn check_newer_validation_rules(
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
 }
 
-/// Returns every error from the rules that earlier releases lacked. A truncated list could hide a newly made error.
+/// Returns all violations of the validation rules that were added in later operator releases.
+///
+/// The list has no length limit, because it is compared with the last valid spec's list to find new errors.
 fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::warnings_for_impossible_schedules);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
@@ -123,9 +127,10 @@ fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     windows.chain(suites).chain(others).collect()
 }
 
-/// Copies the backup encryption settings of the current spec (`current`) into the last valid cluster (`last_valid`).
-/// Returns the updated copy, or `None` in any of these cases: `current` has no encryption settings, `current` has an
-/// error that affects backups, or the copy is invalid.
+/// Returns a copy of `last_valid` that uses the backup encryption settings of the `current` spec.
+///
+/// Returns `None` if there are no settings that can be applied safely. For example, `current` may have an error that
+/// affects backups, or the copy may be invalid.
 fn with_current_encryption(
     current: &EtcdClusterSpec,
     last_valid: &EtcdCluster,
@@ -138,9 +143,10 @@ fn with_current_encryption(
     validate_without_template_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups if the current, invalid spec (`current`) asks for encryption and the last valid spec (`last_valid`)
-/// does not. Backups under `last_valid` would be unencrypted, and could leak secrets that the user believes to be
-/// protected. Modifies `last_valid`, and returns whether backups were suspended.
+/// Suspends backups in `last_valid` if they would lack the encryption that the invalid `current` spec asks for. Returns
+/// whether backups were suspended.
+///
+/// Unencrypted backups could leak secrets that the user believes to be protected.
 fn suspend_unencrypted_backups(current: &EtcdClusterSpec, last_valid: &mut EtcdClusterSpec) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
@@ -158,8 +164,10 @@ pub(crate) struct SpecForBackups<'a> {
     pub(crate) may_prune: bool,
 }
 
-/// Returns the spec from which backups are configured, which is the last valid one, and whether old backups may be
-/// deleted. They must be kept if no valid spec exists, or if the current spec has an error that affects backups.
+/// Returns the spec to use for backups, and whether expired backups may be deleted.
+///
+/// Backups use the last valid spec. Deletion is disabled if there is none, or if the current spec has an error that
+/// affects backups.
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -174,11 +182,13 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
-/// Returns a copy of an invalid `cluster` for taking backups when no last valid spec is recorded. Backups must stay
-/// possible if the StatefulSet, which holds that record, is lost. Resets an invalid pod template. Adds the validation
-/// errors to `spec.refused`, which keeps backup pods from using an invalid store.
+/// Returns a copy of an invalid `cluster` that is safe to take backups with.
+///
+/// Backups normally fall back to the last valid spec, which is stored on the StatefulSet. This copy keeps backups
+/// working if the StatefulSet is lost.
 fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
+    // The errors in `spec.refused` keep backup pods from using an invalid store.
     for error in newer_validation_errors(&cluster.spec) {
         error.add_to(&mut copy.spec.refused);
     }
@@ -221,11 +231,10 @@ fn restore_pruned_fields(
     }
 }
 
-/// Whether the first operator release's CRD is installed, which makes the API server drop newer fields. The operator
-/// always sets `status.retentionPolicy` along with the cluster ID, but that CRD lacks the field. So this checks for a
-/// status that has a cluster ID and no retention policy.
+/// Whether the API server has dropped fields from `cluster` because the first operator release's CRD is installed.
 pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
+    // The operator always sets these two fields together, but the first CRD lacks `status.retentionPolicy`.
     status.is_some_and(|it| it.cluster_id.is_some() && it.retention_policy.is_none())
 }
 

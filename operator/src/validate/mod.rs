@@ -1,10 +1,11 @@
 //! Validates an EtcdCluster spec and converts it to [`Desired`].
 //!
-//! Covers the checks that a schema cannot express or that an older CRD may have skipped. It reads no cluster state
-//! except the status; `validate/desired_state.rs` takes the live objects into account.
+//! This module checks the rules that a schema cannot express or that an older CRD may lack. Only
+//! `validate/desired_state.rs` and its helpers read objects other than the EtcdCluster.
 //!
-//! Invariants: later steps never read the raw spec. If etcd cannot upgrade or downgrade to the requested version, the
-//! members keep the running version.
+//! Invariants:
+//! - The rest of a reconcile reads [`Desired`], never the raw spec.
+//! - If etcd cannot upgrade or downgrade to the requested version, the members keep the running version.
 
 mod client_certificates;
 mod defaults;
@@ -93,7 +94,7 @@ pub enum InvalidSpec {
     /// The cluster cannot bootstrap until an external issuer signs its certificate.
     #[error("{0}")]
     CertificateAwaited(String),
-    /// The operator issues no certificates while the cluster is paused.
+    /// The cluster lacks certificates, and the operator cannot issue them because the cluster is paused.
     #[error(
         "{0}. To let the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
     )]
@@ -106,7 +107,8 @@ pub enum InvalidSpec {
     Metadata { field: &'static str },
 }
 
-/// Validates an EtcdCluster without reading the objects that it owns; `validate/desired_state.rs` reads those.
+/// Validates an EtcdCluster and returns its desired state. Does not read the cluster's StatefulSet, pods or PVCs;
+/// `validate/desired_state.rs` takes them into account.
 ///
 /// # Errors
 /// See [`InvalidSpec`]; each error names the field and the allowed values.
@@ -278,9 +280,10 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for etcd version `member_version`. This is normally `image` with the tag `v{member_version}`. As
-/// an exception, if `member_version` equals the spec's version (`spec_version`), any tag or digest in `image` is kept,
-/// because the user's registry may have its own tag format.
+/// Returns the image for etcd version `member_version`, normally `image` with the tag `v{member_version}`.
+///
+/// For `spec_version`, a tag or digest that `image` already has is kept. The user's registry may have its own tag
+/// format.
 fn image_for_version(
     image: &str,
     spec_version: EtcdVersion,

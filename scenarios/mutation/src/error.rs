@@ -23,11 +23,11 @@ pub enum Error {
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
     #[error(
-        "no command passes, even on the unmutated code. Run one of the test commands by hand to see why"
+        "all test commands fail, even on the unmutated code. Run one of them by hand to see why"
     )]
     NoCommandPasses,
     #[error(
-        "no command reaches a mutant: none of the mutations would change what a test executes. Rebuild \
+        "no mutation would affect any test command, so the binaries may be out of date. Rebuild \
          after `mutation instrument`, and make sure that the test commands run the rebuilt binaries"
     )]
     NoMutantReached,

@@ -1,7 +1,7 @@
-//! Finds the guards of a Rust source file.
+//! Finds the Boolean conditions in a Rust source file that can be mutated. These are called guards.
 //!
-//! A guard is one Boolean expression that takes part in a decision: the condition of an `if`, a match guard, an operand of
-//! `&&` or `||`, a comparison, the result of a predicate closure, or the receiver of `then` or `then_some`.
+//! A guard is the condition of an `if`, a match guard, an operand of `&&` or `||`, a comparison, the result of a
+//! predicate closure, or the receiver of `then` or `then_some`.
 
 use std::ops::Range;
 
@@ -24,7 +24,7 @@ const PREDICATE_METHODS: [&str; 10] = [
     "take_while",
 ];
 
-/// The position of a guard in its file.
+/// The position of a Boolean condition in its source file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionSpan {
     pub line: usize,
@@ -43,7 +43,7 @@ pub fn find_guards(source: &str) -> syn::Result<Vec<ConditionSpan>> {
 struct GuardFinder(Vec<ConditionSpan>);
 
 impl GuardFinder {
-    /// Records a Boolean expression, or each operand if it is a conjunction or disjunction.
+    /// Adds the source position of `condition` to the list. For `a && b` or `a || b`, adds each operand instead.
     fn record_condition(&mut self, condition: &Expr) {
         match condition {
             Expr::Binary(binary) if matches!(binary.op, BinOp::And(_) | BinOp::Or(_)) => {

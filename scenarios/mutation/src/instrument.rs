@@ -96,7 +96,8 @@ fn edit_file(file: &Path, change: impl FnOnce(String) -> String) -> Result<(), E
     fs::write(file, change(source)).map_err(Error::wrap_io_error_for(file))
 }
 
-/// Wraps each guard in a call to `mutation_switch::guard`, without changing line numbers.
+/// Wraps each mutant's condition in a call to `mutation_switch::guard`, which can override the value at run time. Line
+/// numbers do not change.
 fn instrument_conditions(mut source: String, mutants: &[(usize, &Mutant)]) -> String {
     let mut insertions = Vec::new();
     for (id, Mutant { bytes, forced, .. }) in mutants {

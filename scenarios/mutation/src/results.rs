@@ -22,11 +22,13 @@ pub struct MutationResults {
     pub stages: Vec<StageResult>,
 }
 
-/// The results of running one set of commands against the mutants that survived all earlier stages.
+/// The results of one stage of mutation testing. A stage runs a set of test commands against the mutants that no
+/// earlier stage has caught.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct StageResult {
     pub name: String,
-    /// The IDs of the mutants that the tests exercise: the unmutated condition differed from the forced value.
+    /// The IDs of the mutants that would take effect in these tests. For example, a mutant that forces a condition to
+    /// `true` is listed if the condition was `false` at least once.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,
@@ -66,10 +68,10 @@ impl MutationResults {
 impl fmt::Display for MutationResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (id, Mutant { file, line, guard, forced, .. }) in self.mutants.iter().enumerate() {
-            writeln!(f, "{id:3} {}:{line}: `{guard}` is always {forced}", file.display())?;
+            writeln!(f, "mutant {id} at {}:{line}: `{guard}` is forced to {forced}", file.display())?;
             writeln!(f, "    {}", self.describe_outcome(id))?;
         }
-        writeln!(f, "{} of {} mutants sampled", self.mutants.len(), self.population)?;
+        writeln!(f, "{} of {} possible mutants were sampled for testing", self.mutants.len(), self.population)?;
         for stage in &self.stages {
             writeln!(f, "{} caught by {}", stage.caught.len(), stage.name)?;
         }

@@ -12,7 +12,7 @@ static ACTIVE_MUTANT: LazyLock<Option<usize>> =
 static SHOULD_LOG_REACHED_MUTANTS: LazyLock<bool> = LazyLock::new(|| env::var_os("MUTANT_LOG").is_some());
 static LOGGED_MUTANTS: Mutex<Vec<usize>> = Mutex::new(Vec::new());
 
-/// Returns `forced` if mutant `id` is active, and the guard's `original` value otherwise.
+/// Returns the value of an instrumented condition: `forced` if mutant `id` is active, and `original` otherwise.
 pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if forced != original && *SHOULD_LOG_REACHED_MUTANTS {
         log_reached_mutant(id);
@@ -20,7 +20,8 @@ pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if *ACTIVE_MUTANT == Some(id) { forced } else { original }
 }
 
-/// Logs that mutant `id` would have changed the value of its condition.
+/// Appends `id` to the `MUTANT_LOG` file, once. That file lists the mutants that would have changed a condition's
+/// value.
 fn log_reached_mutant(id: usize) {
     let mut logged = LOGGED_MUTANTS.lock().expect("no thread panics while it logs");
     if !logged.contains(&id) {

@@ -12,8 +12,10 @@ use super::{
     hex, read_bundle,
 };
 
-/// The maximum number of certificates per bundle in the join Secret. Validation checks signatures pairwise between two
-/// bundles, so large bundles would block the thread that serves all clusters.
+/// The maximum number of certificates per bundle in the Secret named by `spec.bootstrap.join.secretRef`.
+///
+/// Validation checks each certificate of one bundle against each CA of another. With large bundles, this would block
+/// the thread that serves all clusters.
 const MAX_BUNDLE_CERTIFICATES: usize = 16;
 const MAX_BUNDLE_BYTES: usize = 64 << 10;
 
@@ -30,14 +32,15 @@ impl fmt::Debug for PasswordLogin {
     }
 }
 
-/// The CAs of a joined cluster that this cluster's members use besides their own.
+/// The CAs of the existing etcd cluster named in `spec.bootstrap.join`. This cluster's members use these CAs in
+/// addition to their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinedCas {
     /// The CAs of the joined cluster's client certificates.
     pub clients: Vec<String>,
     /// The CAs of the external members' peer certificates.
     pub peers: Vec<String>,
-    /// The CA among `peers` that signs the members' peer certificates, if the user has handed over its key.
+    /// The CA from `peers` that signs the members' peer certificates. `None` unless the user provided `peer-ca.key`.
     pub peer_signer: Option<CertKeyPair>,
 }
 
@@ -49,11 +52,13 @@ pub(crate) struct JoinCredentials {
     pub(crate) client: Option<CertKeyPair>,
     pub(crate) login: Option<PasswordLogin>,
     pub(crate) cas: JoinedCas,
-    /// Peer CAs of external members that have left. Members trust them until the CA rotation has finished.
+    /// The peer CAs of the joined cluster's original members, once those members have been removed. The remaining
+    /// members trust these CAs until the CA rotation has finished.
     pub(crate) former_peer_cas: Vec<String>,
 }
 
-/// A defect of the join Secret. The message reads well after "Secret NAME".
+/// The reason why the Secret named by `spec.bootstrap.join.secretRef` is invalid. Callers prefix the message with the
+/// Secret's name, as in "Secret demo-join has tls.crt but no tls.key".
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InvalidJoinSecret {
     #[error(
@@ -127,8 +132,9 @@ impl JoinCredentials {
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
 
-    /// Returns a copy with only CA certificates, and no private key or password, for use after the external members
-    /// have left. Keeps only the peer CAs in `trusted_peers`, which members currently trust.
+    /// Returns a copy without private keys or passwords, for use once the joined cluster's original members have left.
+    ///
+    /// The copy keeps the client CAs. It keeps a peer CA only if members still trust that CA (`trusted_peers`).
     pub(crate) fn without_secrets(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
@@ -138,11 +144,12 @@ impl JoinCredentials {
         }
     }
 
-    /// Returns these credentials, updated after the user edited the join Secret. No client or peer CA is removed,
-    /// because members or clients may depend on it. None is added if there are no peer CAs, as is the case without peer
-    /// TLS or after the external members have left.
+    /// Merges the credentials from an edited join Secret into a copy of these credentials.
+    ///
+    /// Existing client and peer CAs are always kept, because members or clients may depend on them.
     pub(crate) fn updated_from(&self, edited: Self) -> Self {
         let mut cas = self.cas.clone();
+        // There are no peer CAs without peer TLS, or after the external members have left. Add no CAs in those cases.
         if !cas.peers.is_empty() {
             extend_without_duplicates(&mut cas.clients, &edited.cas.clients);
             extend_without_duplicates(&mut cas.peers, &edited.cas.peers);
@@ -170,7 +177,7 @@ impl JoinCredentials {
         self.cas.clients.iter().filter_map(name).collect()
     }
 
-    /// Builds the operator's clients for the external members.
+    /// Builds the TLS clients and credentials for connecting to the joined cluster's original members.
     pub(crate) fn access(&self, active: &ActiveCertificates) -> Result<ExternalAccess, TlsError> {
         let tls = (!self.server_cas.is_empty())
             .then(|| TlsClient::for_external_members(&self.server_cas, self.client.as_ref()));
@@ -192,7 +199,7 @@ impl JoinCredentials {
     }
 }
 
-/// Splits `file`, the value of `key` in the join Secret, into certificates.
+/// Splits the certificate bundle `file` into PEM certificates. Errors name its Secret `key`, such as `ca.crt`.
 fn parse_bundle(key: &'static str, file: &[u8]) -> Result<Vec<String>, InvalidJoinSecret> {
     if file.len() > MAX_BUNDLE_BYTES {
         return Err(InvalidJoinSecret::BundleTooLarge(key));
@@ -214,7 +221,8 @@ pub(super) fn extend_without_duplicates(list: &mut Vec<String>, additions: &[Str
     }
 }
 
-/// Finds the certificate in `certificates` that matches the private key `key_pem`, and returns the pair.
+/// Finds the certificate in `certificates` that matches the private key `key_pem`, and returns the pair. The two file
+/// names are only used in the error.
 fn find_cert_for_key(
     certificates: &[String],
     key_pem: &str,
@@ -237,9 +245,10 @@ pub(super) fn with_intermediate_ca(mut leaf: CertKeyPair, signer: &CertKeyPair) 
 /// The TLS clients and credentials with which the operator connects to the external members of a joined cluster.
 #[derive(Clone, Default)]
 pub struct ExternalAccess {
-    /// The TLS client for the external members' client URLs.
+    /// The TLS client for the client URLs of the members that the operator does not manage.
     pub(crate) tls: Option<TlsClient>,
-    /// The TLS client for the external members' peer URLs. It connects in the same way as this cluster's members.
+    /// The TLS client for the peer URLs of the members that the operator does not manage. It uses the same peer
+    /// certificate and CAs as this cluster's members.
     pub(crate) peer_tls: Option<TlsClient>,
     pub(crate) login: Option<PasswordLogin>,
     /// Whether the joined cluster's CA signs this cluster's peer certificates.
@@ -248,7 +257,8 @@ pub struct ExternalAccess {
     pub(crate) fingerprint: String,
     /// Why the join Secret cannot be used.
     pub(crate) problem: Option<String>,
-    /// Whether the peer CA that the external members trust was lost, so that they may not accept the new certificates.
+    /// Whether the joined cluster's original members may reject a member that restarts. This happens if the peer CA
+    /// that they trust was lost, so that the restarted member has a certificate from a new CA.
     pub(crate) may_reject_restarted_members: bool,
 }
 

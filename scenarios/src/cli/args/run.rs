@@ -60,7 +60,7 @@ pub struct RunArgs {
     /// Print one JSON document instead of text.
     #[arg(long)]
     pub json: bool,
-    /// Write a JUnit report as well.
+    /// Also write a JUnit report to this file.
     #[arg(long, value_name = "FILE", value_parser = parse_report_path)]
     pub junit: Option<PathBuf>,
     /// Write a trace of every request and state change to this file. With several runs, the file holds the trace of the
@@ -74,7 +74,7 @@ pub struct RunArgs {
     /// each failure.
     #[arg(long, value_name = "FILE|FOLDER", value_parser = parse_report_path)]
     pub html: Option<PathBuf>,
-    /// Write a Markdown table of each scenario's result; requires --as-of.
+    /// Write a Markdown table of each scenario's result to this file. Requires --as-of, which names the tested version.
     #[arg(long, value_name = "FILE", requires = "as_of", value_parser = parse_report_path)]
     pub page: Option<PathBuf>,
     /// The code version that the --page table describes, such as a commit and a date.

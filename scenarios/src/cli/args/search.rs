@@ -20,8 +20,8 @@ pub struct FuzzArgs {
     /// The number of seeds to run, starting at --seed. Defaults to 100, or to no limit with --for.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub seeds: Option<u64>,
-    /// Stop after this wall-clock time, abandoning the seeds that are still running. Saved failures run first, and do
-    /// not count towards it.
+    /// Stop after this wall-clock time, abandoning the seeds that are still running. The clock starts after the failing
+    /// scenarios saved in --out have been rerun.
     #[arg(long = "for", value_name = "DURATION")]
     pub lasting: Option<Span>,
     /// The number of parallel worker processes.
@@ -33,11 +33,11 @@ pub struct FuzzArgs {
     /// Run all seeds and collect every failure, instead of stopping at the first.
     #[arg(long)]
     pub keep_going: bool,
-    /// Stop once faults have been injected this many times in each cluster state that --situations lists. Fail if the
-    /// --seeds limit is reached first.
+    /// Stop once every targeted cluster state has had this many faults injected; --situations lists the states. Fail if
+    /// the --seeds limit is reached first.
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
     pub until_reached: Option<u64>,
-    /// Fail unless the runs exercised every rule, action and reason for waiting in the operator's planner.
+    /// Fail unless the runs covered the operator's whole planner: every rule, action and wait reason.
     #[arg(long)]
     pub require_coverage: bool,
     /// Do not shrink failing scenarios.
@@ -71,7 +71,7 @@ pub struct FuzzArgs {
     /// Print one JSON document instead of text.
     #[arg(long)]
     pub json: bool,
-    /// Write a JUnit report as well.
+    /// Also write a JUnit report to this file.
     #[arg(long, value_name = "FILE", value_parser = crate::cli::parse_report_path)]
     pub junit: Option<PathBuf>,
     /// The wall-clock seconds after which a run is considered hung.
@@ -80,8 +80,8 @@ pub struct FuzzArgs {
     /// Seconds between progress lines when standard error is not a terminal.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub tell_every_s: u64,
-    /// Print coverage: the cluster states ("situations") in which faults were injected and those in which none were.
-    /// Also list the rules, actions and reasons for waiting that the operator's planner used.
+    /// Print a coverage report. It shows in which cluster states ("situations") faults were and were not injected. It
+    /// also lists the rules, actions and wait reasons that the operator's planner used.
     #[arg(long)]
     pub situations: bool,
     /// Print the generated scenarios instead of running them.
@@ -133,7 +133,7 @@ pub enum GeneratorKind {
     Mixed,
     /// Random spec edits, annotation changes and faults, which may overlap in time, in a random environment.
     Unscripted,
-    /// A built-in sequence of user actions whose expected results are known exactly, plus random faults.
+    /// A built-in sequence of user actions with checks of their exact results, plus random faults.
     Scripted,
 }
 
@@ -167,7 +167,7 @@ pub struct CiArgs {
     /// Do not shrink failing scenarios. Use this if you run `scenarios merge` afterwards, which shrinks them.
     #[arg(long)]
     pub no_shrink: bool,
-    /// Fail unless fuzzing exercised every rule, action and reason for waiting in the operator's planner.
+    /// Fail unless fuzzing covered the operator's whole planner: every rule, action and wait reason.
     #[arg(long)]
     pub require_coverage: bool,
 }
@@ -181,7 +181,7 @@ pub struct MergeArgs {
     /// The directory for the reports. Its `found` subdirectory gets one scenario and HTML report per failure cause.
     #[arg(long, default_value = "merged", value_name = "FOLDER")]
     pub out: PathBuf,
-    /// Fail unless the shards together exercised every rule, action and reason for waiting in the operator's planner.
+    /// Fail unless the shards together covered the operator's whole planner: every rule, action and wait reason.
     #[arg(long)]
     pub require_coverage: bool,
     /// Do not shrink failing scenarios.

@@ -35,7 +35,7 @@ pub struct SoakArgs {
     /// Back up the cluster at this interval, and restore and verify the latest backup just as often.
     #[arg(long, value_name = "DURATION")]
     pub backups: Option<Span>,
-    /// Archive every write, and periodically run a point-in-time recovery and verify the restored data.
+    /// Enable continuous backup. Periodically run a point-in-time recovery and verify the restored data.
     #[arg(long)]
     pub moments: bool,
     /// Writes per second, summed over all clients.

@@ -27,8 +27,8 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     if let Some(entry) = find_invalid_cannot_entry(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario sentence starts \
-             with those words. To list the valid sentences, run `scenarios language`"
+            "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario line can start \
+             with those words. To list the valid lines, run `scenarios language`"
         )));
     }
     Ok(Arc::new(adapter))

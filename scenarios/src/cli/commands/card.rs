@@ -176,7 +176,7 @@ async fn execute_runs(
         left -= 1;
         let summary = summarize_run(&scored);
         eprintln!(
-            "{left:>4} runs left  operator {}, scenario {}: {summary}",
+            "{left:>4} runs left. Result of operator {} in scenario {}: {summary}",
             card.operator, scored.story
         );
         card.runs.push(scored);
@@ -205,7 +205,7 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), Comman
         return Err(CommandError::BadInput(stderr));
     }
     let why =
-        if stderr.is_empty() { format!("the run ended with {}", output.status) } else { stderr };
+        if stderr.is_empty() { format!("`scenarios run` ended without a report ({})", output.status) } else { stderr };
     let failed_to_start = output.status.code() == Some(Verdict::Crash.exit_code().into());
     Ok((card, ScoredRun { not_judged: Some(why), page: None, ..scored }, failed_to_start))
 }
@@ -228,7 +228,7 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> 
         if runs_left == 0 { String::new() } else { format!(". The results are incomplete: {runs_left} runs \
             remaining") };
     format!(
-        "run by scenarios version {} against a simulated cluster (--world serve), {seeds}{unfinished}",
+        "tested with scenarios version {} on a simulated cluster (--world serve), {seeds}{unfinished}",
         *cli::BUILD_VERSION
     )
 }

@@ -43,7 +43,8 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     }
 }
 
-/// Deletes this shard's previous result file, so that `merge` cannot use it if this run ends before fuzzing starts.
+/// Deletes this shard's result file from an earlier run. Otherwise `scenarios merge` would read the stale file if this
+/// run ended before writing a new one.
 fn remove_old_shard_result(options: &CiArgs) -> Result<(), CommandError> {
     let path = result_file(&options.out, options.shard);
     match fs::remove_file(&path) {
@@ -94,7 +95,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
         }
         _ => Err(bad_input(
             "internal error: failed to convert the options of `scenarios ci` into \
-         `run` and `fuzz` commands",
+         `run` and `fuzz` commands. Report this as a bug",
         )),
     }
 }

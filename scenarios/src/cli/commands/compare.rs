@@ -54,7 +54,7 @@ impl SoakRun {
         let read_error = |why: String| {
             let folder = folder.display();
             bad_input(format!(
-                "failed to read the soak run in {folder}: {why}\n  give the folders of two runs \
+                "failed to read the soak run in {folder}: {why}\n  hint: pass the folders of two runs \
                  of `scenarios soak --out FOLDER`"
             ))
         };

@@ -21,5 +21,5 @@ pub(super) fn write_man_pages(folder: &Path) -> Result<Verdict, CommandError> {
         fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
     written
         .map(|()| Verdict::Pass)
-        .map_err(|error| bad_input(format!("failed to write into {}: {error}", folder.display())))
+        .map_err(|error| bad_input(format!("failed to write the man pages to {}: {error}", folder.display())))
 }

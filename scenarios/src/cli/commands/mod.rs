@@ -60,7 +60,8 @@ pub enum CommandError {
 }
 
 impl CommandError {
-    /// Converts [`Self::Cannot`] to [`Self::BadInput`]. Used for errors found while checking the command line.
+    /// Reclassifies an environment error ([`Self::Cannot`]) as invalid input. Used while checking the command line, for
+    /// example if an output path is not writable.
     fn into_bad_input(self) -> Self {
         match self {
             Self::Cannot(text) => Self::BadInput(text),
@@ -112,8 +113,8 @@ fn save_report(path: &Path, text: &str) -> Result<(), CommandError> {
         .map_err(|why| operation_error(format!("write {}: {why}", path.display())))
 }
 
-/// Returns a path for saving `text` that is unused or already holds `text`. Tries `preferred` first, and then appends
-/// `-2`, `-3` and so on to its file stem.
+/// Returns a path at which `text` can be saved without overwriting different content. Tries `preferred` first, and then
+/// appends `-2`, `-3` and so on to its file stem.
 fn non_conflicting_path(preferred: &Path, text: &str) -> PathBuf {
     let stem = preferred.file_stem().unwrap_or_default().to_string_lossy();
     let (mut path, mut number) = (preferred.to_owned(), 1);
@@ -165,7 +166,7 @@ pub fn execute(cli: Cli) -> ExitCode {
 }
 
 fn print_language_reference() {
-    let in_header = "In the header, after comment lines (`# ...`) that describe the scenario:";
+    let in_header = "In the header of a scenario file, below its opening `# ...` description:";
     let parts = [
         (FileSection::Heading, in_header),
         (FileSection::Step, "In a step:"),

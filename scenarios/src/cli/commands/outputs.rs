@@ -36,7 +36,7 @@ pub(super) struct RunOutputs<'a> {
 struct HtmlPages {
     index: PathBuf,
     folder: PathBuf,
-    /// The URL prefix that the index page puts before a file name to link to a page in `folder`.
+    /// The URL prefix for links from the index page to the pages in `folder`.
     link: String,
     names: Vec<Option<String>>,
 }

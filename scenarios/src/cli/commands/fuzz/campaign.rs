@@ -52,7 +52,8 @@ pub(super) struct Campaign<'a> {
 }
 
 pub(in crate::cli::commands) enum CampaignRole {
-    /// Runs one shard's seeds and writes the result to `folder`. `suite` holds what `scenarios ci` ran before fuzzing.
+    /// The campaign runs one shard's seeds and writes the result to `folder`. With `scenarios ci`, `suite` holds the
+    /// results of the scenario files that ran before fuzzing.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,
@@ -95,8 +96,10 @@ impl<'a> Campaign<'a> {
         WorkerPool { jobs, arguments: campaign_worker_args(self.options), limit }
     }
 
-    /// Runs the campaign: records `earlier_results` (results of runs already done), reruns this shard's saved failures, and then
-    /// runs `tasks`. Only `tasks` are subject to the time limit, so that no regression test is skipped.
+    /// Runs the fuzzing campaign. Records `earlier_results`, reruns this shard's saved failing scenarios as regression
+    /// tests, and then runs `tasks`.
+    ///
+    /// The time limit applies only to `tasks`, so that no regression test is skipped.
     pub(super) fn run(
         &mut self,
         earlier_results: Vec<TaskResult>,

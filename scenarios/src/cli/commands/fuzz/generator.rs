@@ -18,9 +18,9 @@ const UNSCRIPTED_FRACTION: f64 = 0.75;
 /// Generates a campaign's scenarios from seeds, in both the main process and the workers.
 pub(super) struct ScenarioGenerator {
     kind: GeneratorKind,
-    /// The fault kinds that every generated scenario may inject, whether its user actions are predefined or random.
+    /// The fault kinds that both the `scripted` and the `unscripted` generator may inject.
     pub(super) kinds: Vec<Fault>,
-    /// The fault kinds available to scenarios of random actions: `kinds`, plus those that scripts do not support.
+    /// The fault kinds for the `unscripted` generator: `kinds`, plus those that the `scripted` generator cannot use.
     all_kinds: Vec<Fault>,
 }
 
@@ -36,8 +36,9 @@ impl ScenarioGenerator {
         Ok(Self { kind, kinds, all_kinds })
     }
 
-    /// Converts the options that affect scenario generation back into `scenarios fuzz` arguments. The arguments are
-    /// passed to worker processes. `scenarios merge` also uses them to check that all shards had the same options.
+    /// Returns the `scenarios fuzz` arguments that affect scenario generation, such as `--only=kill`.
+    ///
+    /// Worker processes are started with these arguments. `scenarios merge` checks that all shards had the same ones.
     pub(super) fn command_line_args(options: &FuzzArgs) -> Vec<String> {
         let kind = options.generator.and_then(|it| it.to_possible_value());
         let kind = kind.map(|it| format!("--generator={}", it.get_name()));

@@ -1,7 +1,7 @@
-//! Recognizes known bugs: failures with the same cause as a saved scenario that is marked `known to fail`. Such
-//! failures do not make a fuzzing campaign fail.
+//! Recognizes known bugs, so that they do not fail a fuzzing campaign.
 //!
-//! Each campaign reruns the marked scenarios to learn their causes. A marked scenario that now passes yields no cause,
+//! A saved scenario that is marked `known to fail` defines a known bug. Each campaign reruns that scenario and records
+//! why it fails. Other failures with the same cause count as that bug. If the scenario now passes, nothing is recorded,
 //! so an outdated mark cannot hide a new failure.
 
 use super::campaign::{Campaign, worker_spawn_error};
@@ -17,9 +17,9 @@ use crate::{
 };
 
 impl Campaign<'_> {
-    /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug. Returns
-    /// the runs that unexpectedly did not fail, for reporting as new failures. The files are divided among the shards
-    /// for this purpose, so that only one shard reports each run.
+    /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug.
+    ///
+    /// Returns the runs in which the expected failure did not occur, so that the caller can report them.
     pub(super) fn rerun_known_failures(&mut self) -> Result<Vec<TaskResult>, CommandError> {
         let tasks = self.saved_failures.known.iter().map(|file| file.task.clone());
         let mut results = Vec::new();
@@ -46,6 +46,7 @@ impl Campaign<'_> {
                 "{file}: marked `known to fail`, but its run ended with the verdict `{verdict}`. The \
                  fuzzer therefore does not treat this scenario as a known bug"
             );
+            // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
                 let attempt = match result.attempt.passed() {
@@ -84,7 +85,8 @@ impl Campaign<'_> {
     }
 }
 
-/// Turns the passing run of a file marked `known to fail` into a failure, with a cause that is unique to that file.
+/// Converts a passing run into a failure, for a scenario `file` that is marked `known to fail`. The failure's cause
+/// includes the file name, so that reports do not group it with other failures.
 fn unexpected_pass_to_failure(attempt: FuzzRunResult, file: &str, note: &str) -> FuzzRunResult {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");

@@ -63,7 +63,7 @@ fn fuzz_options_for_merge(
     let args = std::iter::once("fuzz".to_owned()).chain(shard.options.iter().cloned());
     let Command::Fuzz(shared) = ci::parse_command(args.collect())? else {
         return Err(bad_input(
-            "the result file was not written by `scenarios fuzz` or `scenarios ci`",
+            "a shard's result file was not written by `scenarios fuzz` or `scenarios ci`. Run the shards again",
         ));
     };
     Ok(FuzzArgs {
@@ -80,7 +80,8 @@ fn fuzz_options_for_merge(
 }
 
 impl Campaign<'_> {
-    /// Adds up the shards' results. A failure cause that any shard lists as a known bug counts as one for all shards.
+    /// Adds the shards' statistics and failures to this campaign. A bug that is known to any shard is treated as known
+    /// in the failures of all shards.
     fn add_shard_results(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));

@@ -68,7 +68,7 @@ impl Campaign<'_> {
             suite: suite.clone(),
         };
         let text = serde_json::to_string(&result)
-            .map_err(|error| operation_error(format!("encode the shard's result: {error}")))?;
+            .map_err(|error| operation_error(format!("serialize the shard's result as JSON: {error}")))?;
         save_report(&result_file(folder, self.options.shard), &(text + "\n"))
     }
 

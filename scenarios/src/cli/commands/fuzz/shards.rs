@@ -13,7 +13,7 @@ pub(super) enum ShardError {
     #[error("failed to read {path}: {source}. Check the path")]
     Unreadable { path: PathBuf, source: io::Error },
     #[error(
-        "{0} contains no result-I-of-N.json file. Pass the --out folder of `scenarios fuzz` or \
+        "the folder {0} contains no result-I-of-N.json file. Pass the --out folder of `scenarios fuzz` or \
          `scenarios ci`"
     )]
     NoResult(PathBuf),
@@ -28,7 +28,7 @@ pub(super) enum ShardError {
     )]
     OtherBuild { path: PathBuf, build: String, own: String },
     #[error(
-        "{path} is from a different campaign than {first}. Remove one of the two files. Settings of the \
+        "{path} and {first} come from different fuzzing runs. Remove one of the two files. Settings of the \
          first: {campaign}. Settings of the second: {expected}"
     )]
     OtherCampaign { path: PathBuf, campaign: String, first: PathBuf, expected: String },
@@ -46,7 +46,7 @@ pub(super) enum ShardError {
     Incomplete { shard: String, why: &'static str },
 }
 
-/// The result files of a sharded fuzzing campaign: those that can be merged, and the errors found in checking them.
+/// The results read from the shards of a fuzzing campaign, and any problems, such as a missing shard.
 #[derive(Debug, Default)]
 pub(super) struct ShardResults {
     /// Each result with its file, by shard number.

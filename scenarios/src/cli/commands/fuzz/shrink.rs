@@ -23,7 +23,7 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
-/// No further failure is shrunk once less than this much of the `--shrink-total` time budget remains.
+/// The minimum time that must be left of the `--shrink-total` budget to start shrinking another failure.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl Campaign<'_> {
