@@ -23,7 +23,9 @@ use super::{
 pub(super) const ALARM_NO_SPACE: i32 = 1;
 pub(super) const ALARM_CORRUPT: i32 = 2;
 
-/// The result of applying a Raft entry. Its response header has only the revision; the gRPC handler adds the rest.
+/// The result of applying a Raft entry, usually the response for the client.
+///
+/// Only `revision` is set in the response header. The gRPC handler fills in the other header fields.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Applied {
     Nothing,
@@ -44,9 +46,11 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether a downgrade has lowered the cluster version since the last snapshot. If so, the member takes a snapshot,
-    /// so that the older etcd release never replays log entries that it would treat differently. Replaying the log also
-    /// sets this flag (`ClusterVersionSet` in etcd's `apply.go`).
+    /// Whether the cluster version has been lowered since the last Raft snapshot.
+    ///
+    /// This flag triggers a new snapshot. Without one, the older etcd release would replay log entries that it may
+    /// interpret differently. Replaying a downgrade from the log also sets the flag (`ClusterVersionSet` in etcd's
+    /// `apply.go`).
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,

@@ -95,17 +95,18 @@ impl FromStr for Version {
 pub enum CorruptionAttribution {
     /// Raises an alarm for the first member whose hash differs from the leader's, even if the leader is corrupt.
     WhoDiffersFromTheLeader,
-    /// Raises the alarm for member ID 0, which means that etcd cannot tell which member is corrupt.
+    /// The alarm names no member. It has member ID 0, which means that etcd cannot tell which member is corrupt.
     Nobody,
-    /// Raises alarms for all members whose hash differs from the majority's, or for ID 0 if there is no majority.
+    /// Every member whose hash differs from the majority's gets the alarm. If no hash has a majority, the alarm names
+    /// no member (ID 0).
     WhoDiffersFromAMajority,
 }
 
 /// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// Whether `member add` requires that every voter has been connected for 5 s. Later releases require only enough
-    /// connected voters to form a quorum once the new member is counted (etcd pull requests 21667 and 21669).
+    /// Whether `member add` requires that every voter has been connected for 5 s. If `false`, the connected voters only
+    /// have to be a quorum of the enlarged cluster (etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,
     /// Whether this release has etcd bug 21694: after `member update`, the member list shows a learner as a voter,
     /// although Raft still treats it as a learner.
@@ -126,33 +127,42 @@ pub struct Quirks {
     pub version_probe_is_bounded: bool,
     /// Whether a failed start logs `bootstrap failed`. If not, it logs `failed to start etcd`.
     pub names_the_bootstrap: bool,
-    /// Whether Maintenance responses include the storage version, the quota and the hash revision.
+    /// Whether the Maintenance service reports the storage version, the database size quota and the revision of a hash.
     pub tells_storage: bool,
-    /// Whether this release has stricter permission checks when auth is enabled. Reading members, status, alarms or
-    /// leases then requires a login. Compacting or changing alarms requires the root role.
+    /// Whether etcd makes these additional permission checks when auth is enabled:
+    /// - Reading members, status, alarms or leases requires a login.
+    /// - Compaction and changes to alarms require the root role.
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
-    /// Whether `--max-request-bytes` also applies to the internal request that publishes a starting member's name and
-    /// URLs. If that request exceeds the limit, the member never serves clients (`publishV3` in etcd's `server.go`).
+    /// Whether `--max-request-bytes` also limits the request that a member itself makes at startup.
+    ///
+    /// That request publishes the member's name and URLs. If it is too large, the member never serves clients
+    /// (`publishV3` in etcd's `server.go`).
     pub limits_own_requests: bool,
-    /// Whether `auto-compaction-mode` has no default when etcd reads a configuration file (etcd issue 14894). In a file
-    /// without a mode, a retention such as `1h` is then rejected, and a retention without a unit disables compaction.
+    /// Whether this release has etcd bug 14894: `auto-compaction-mode` has no default in a configuration file.
+    ///
+    /// If the file omits the mode, a retention of `1h` is rejected, and a retention of `1` disables compaction.
     pub files_have_no_compaction_mode: bool,
-    /// Whether etcd detects data from a newer minor release by reading the storage version in its database. Releases
-    /// without this check use the cluster version in the Raft log instead.
+    /// Whether etcd checks the storage version in its database to detect data written by a newer minor release. If
+    /// `false`, etcd checks the cluster version in the Raft log instead.
     pub knows_the_version_of_its_storage: bool,
-    /// Whether a member accepts ReadIndex responses only from a leader in its member list. If so, linearizable reads
-    /// block until the member learns that the leader has joined (`IsResponseMsg` in raft's `util.go`).
+    /// Whether a member ignores ReadIndex responses from a leader that is missing from its member list.
+    ///
+    /// A lagging member may not know yet that the leader has joined the cluster. Its linearizable reads then block
+    /// until it catches up (`IsResponseMsg` in raft's `util.go`).
     pub reads_need_a_listed_leader: bool,
-    /// Whitespace in the alarm text of a `Status` response: (between `memberID:..` and `alarm:..`, at the end).
+    /// The spaces in an alarm's text in a `Status` response, such as `memberID:1 alarm:NOSPACE`. The first string
+    /// separates the two fields, and the second ends the text.
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Which members get the CORRUPT alarm when the compact hash check fails.
     pub names_the_corrupt: CorruptionAttribution,
     /// Default of `--snapshot-count`.
     pub snapshot_count: u64,
-    /// The number of applied entries after which a member compacts its Raft log for the first time. A member that joins
-    /// later may need a snapshot to catch up (`memorySnapshotCount` and `compactRaftLog` in etcd's `server.go`).
+    /// How many entries a member applies before it first compacts its Raft log.
+    ///
+    /// After that compaction, a new member may need a snapshot to catch up (`memorySnapshotCount` and `compactRaftLog`
+    /// in etcd's `server.go`).
     pub first_compaction: u64,
 }
 

@@ -48,12 +48,12 @@ pub(super) struct Store {
     /// The compact revision, or -1 before the first compaction.
     compacted: i64,
     versions: BTreeMap<HistoryPosition, KeyVersion>,
-    /// Each key's versions, oldest first.
+    /// Maps each key to the positions of its entries in `versions`, oldest first.
     index: BTreeMap<Vec<u8>, Vec<HistoryPosition>>,
     bytes: i64,
     /// Fake bytes that simulate a large database. They are included in `bytes`, but no data is stored for them.
     synthetic: i64,
-    /// Whether the store is corrupt in a way that only changes its hash.
+    /// Whether corruption is simulated. It changes the `HashKV` checksum, but not the data that clients read.
     is_damaged: bool,
 }
 
@@ -103,7 +103,7 @@ impl Store {
         self.bytes
     }
 
-    /// Returns the number of bytes that count towards the size but are not stored.
+    /// Returns how many fake bytes were added to the reported size to simulate a large database.
     pub(super) fn synthetic_bytes(&self) -> i64 {
         self.synthetic
     }

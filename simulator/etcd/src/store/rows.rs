@@ -35,8 +35,7 @@ impl Store {
         Row { key: key.to_bytes(), value: value.into() }
     }
 
-    /// Computes etcd's `HashKV`: a hash of the key versions up to `revision`. Skips obsolete versions (overwritten or
-    /// deleted by `revision`) that are at or below the compact revision. If no key exists at `revision`, skips nothing.
+    /// Computes etcd's `HashKV` checksum over the key versions up to `revision`.
     pub(crate) fn hash(&self, revision: i64) -> u32 {
         let live = self.index.values().filter_map(|history| {
             let at = history.iter().rev().find(|at| at.revision <= revision)?;
@@ -45,6 +44,8 @@ impl Store {
         let live: BTreeSet<HistoryPosition> = live.collect();
         let mut hasher = KeyHasher::default();
         for (at, version) in &self.versions {
+            // A version at or below the compact revision is skipped, unless it is still live at `revision`.
+            // Exception: if no key is live at `revision`, no such version is skipped.
             let is_old = at.revision <= self.compacted;
             if at.revision <= revision && (!is_old || live.is_empty() || live.contains(at)) {
                 hasher.add_row(&self.encode_row(*at, version));

@@ -19,8 +19,10 @@ pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Fa
     check_branch_key_conflicts(&request.failure).map(drop)
 }
 
-/// Validates a transaction's operations, of which there may be at most `max_ops`. For a nested transaction, the limit
-/// is reduced by the number of operations in its parent (`checkTxnRequest` in etcd's `key.go`).
+/// Validates a transaction's comparisons and operations, like `checkTxnRequest` in etcd's `key.go`.
+///
+/// The `compare`, `success` and `failure` lists may each have `max_ops` entries. The limit for a nested transaction is
+/// `max_ops` minus the length of the longest of these lists.
 fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let left = max_ops.checked_sub(longest).ok_or(Failure::TooManyOps)?;
@@ -42,7 +44,7 @@ fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failur
     Ok(())
 }
 
-/// The keys that a branch, with its nested transactions, may put or delete.
+/// The keys that a transaction's success or failure branch may put or delete. Includes nested transactions.
 #[derive(Default)]
 struct BranchWrites {
     puts: Vec<Vec<u8>>,
@@ -50,7 +52,9 @@ struct BranchWrites {
 }
 
 impl BranchWrites {
-    /// Records puts to `keys`. Fails if one of the keys was already put or deleted; duplicates within `keys` are fine.
+    /// Records that the branch puts `keys`. Fails if a put or delete is already recorded for one of them.
+    ///
+    /// `keys` itself may list a key twice, because both branches of a nested transaction may put the same key.
     fn add_puts(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
         let is_deleted = |key: &[u8]| self.deletes.iter().any(|span| span.contains(key));
         if keys.iter().any(|key| self.puts.contains(key) || is_deleted(key)) {
@@ -109,7 +113,7 @@ pub(crate) fn has_writes(request: &PbTxnRequest) -> bool {
     })
 }
 
-/// Whether either branch of the transaction contains a put, which needs space.
+/// Whether the transaction contains a put in either branch, including in nested transactions.
 pub(crate) fn has_puts(request: &PbTxnRequest) -> bool {
     request.success.iter().chain(&request.failure).any(|op| match &op.request {
         Some(Op::RequestPut(_)) => true,
@@ -128,11 +132,12 @@ impl Store {
     }
 }
 
-/// The branch taken by a transaction and by each nested one, in execution order: `true` for the success branch.
+/// The outcomes of a transaction and its nested transactions, in execution order. `true` selects the success branch,
+/// and `false` the failure branch.
 type TxnBranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
-    /// Returns the lease IDs of the puts that `request` would execute. etcd ignores leases in the other branches.
+    /// Returns the IDs of the leases that the transaction's puts use. As in etcd, only branches that would run count.
     pub(crate) fn required_leases(&self, request: &PbTxnRequest) -> Vec<i64> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -150,9 +155,10 @@ impl WriteTxn<'_> {
         self.execute(request, &mut path)
     }
 
-    /// Decides, before any write, whether the transaction takes its success or failure branch, and does the same for
-    /// nested transactions. Appends each decision to `path`. Fails if an operation in a chosen branch would fail
-    /// (`compareToPath` and `checkTxn` in etcd's `txn.go`).
+    /// Chooses the success or failure branch of a transaction and of its nested transactions, without writing.
+    ///
+    /// Appends each choice to `path`. Fails if an operation in a chosen branch would fail (`compareToPath` and
+    /// `checkTxn` in etcd's `txn.go`).
     fn choose_and_check_branches(
         &self,
         request: &PbTxnRequest,

@@ -76,7 +76,9 @@ async fn serve_client_connection(api: GrpcApi, server: Arc<Server>, stream: Stre
     }
 }
 
-/// Performs the TLS handshake. Returns the inner protocol, the stream and the client certificate's common name.
+/// Performs the TLS handshake with a client, then detects the protocol used over TLS, such as gRPC.
+///
+/// Returns that protocol, the decrypted stream and the common name of the client certificate.
 async fn accept_tls(
     server: &Server,
     stream: Stream,
@@ -87,7 +89,9 @@ async fn accept_tls(
     Ok((protocol, stream, name))
 }
 
-/// Serves an HTTP request on a TLS peer port. Returns the stream instead if it carries the simulator's peer protocol.
+/// Serves a connection to a TLS peer port as HTTP/1 if it starts with `GET`.
+///
+/// Any other connection is treated as traffic between members, and is returned for the caller to handle.
 pub(super) async fn serve_peer_http(
     server: &Arc<Server>,
     stream: Stream,

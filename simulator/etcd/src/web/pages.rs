@@ -58,7 +58,7 @@ async fn route_request<B>(
         }
         _ if port == ListenPortKind::Peers => text_response(
             StatusCode::NOT_IMPLEMENTED,
-            format!("not modelled: {path} on the peer port\n"),
+            format!("not modelled: HTTP GET {path} on the peer port\n"),
         ),
         "/health" => handle_health(server, &query, read).await,
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),
@@ -71,8 +71,9 @@ async fn route_request<B>(
     }
 }
 
-/// Predicts the HTTP status of a GET for `path` on the metrics port, without network traffic. Returns `None` if the
-/// request might block, for example on a linearizable read.
+/// Returns the HTTP status that a GET of `path` on the metrics port would get now, without using the network.
+///
+/// Returns `None` if the request might block, for example on a linearizable read.
 pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
     if !server.can_read_index_immediately() {
         return None;
@@ -83,7 +84,7 @@ pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<Statu
     page.now_or_never().map(|page| page.status())
 }
 
-/// How a health check performs its linearizable read.
+/// Whether a health check performs its linearizable read or skips it.
 #[derive(Clone, Copy)]
 enum HealthCheckReadMode {
     ReadIndex,

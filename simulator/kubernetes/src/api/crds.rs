@@ -1,8 +1,7 @@
-//! Serves custom resources and validates them against their CRD. The CRDs themselves are validated in the `kinds::crd`
-//! module.
+//! Serves custom resources and validates them against their CRD. The `kinds::crd` module validates the CRDs themselves.
 //!
-//! Invariants: the server starts serving a custom kind once the CRD's names are accepted, and stops when the CRD is
-//! removed.
+//! Invariants: a custom kind is served once its names are accepted, which means that no other CRD in its group uses
+//! them. It is served until its CRD is removed.
 
 mod conditions;
 mod controller;
@@ -20,7 +19,9 @@ use super::{
 };
 use crate::object::Meta;
 
-/// For this long after a CRD is established, each request to create one of its objects is delayed by this duration.
+/// How long the API server delays the creation of a custom resource whose CRD is new.
+///
+/// A CRD counts as new for the same length of time after it becomes `Established`.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -41,7 +42,9 @@ impl ApiServer {
         self.crd_queue.enqueue(now, definition.name());
     }
 
-    /// If the CRD of `r` was only just established, returns the time until which a create request must wait.
+    /// Returns the time until which a request to create a custom resource is delayed because its CRD is new.
+    ///
+    /// Returns `None` if there is no delay. See [`NEW_CRD_CREATE_DELAY`].
     pub(super) fn earliest_create_time_for_new_crd(
         &self,
         arrived: Timestamp,

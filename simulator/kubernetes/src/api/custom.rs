@@ -28,7 +28,7 @@ pub(crate) struct CustomVersion {
     pub(crate) shape: TypeSchema,
     pub(crate) columns: Vec<PrinterColumn>,
     pub(crate) scale: Option<ScalePaths>,
-    /// The CRD's `selectableFields`: paths that field selectors may use, without the leading dot.
+    /// The paths that field selectors may use, such as `spec.color`. They come from the CRD's `selectableFields`.
     pub(crate) selectable: Vec<String>,
     pub(crate) deprecation: Option<String>,
 }

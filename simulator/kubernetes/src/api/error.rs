@@ -186,7 +186,7 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(details)
     }
 
-    /// Creates a 422 error for a patch that produces an invalid object. `shown` is the text to quote in the error.
+    /// Creates a 422 error for a patch that produces an invalid object. The message quotes `shown`, followed by `why`.
     #[must_use]
     pub fn invalid_patch(shown: &str, why: &str) -> Self {
         let cause = StatusCause::invalid_string_value("patch", shown, why);

@@ -76,7 +76,7 @@ impl PathSegment {
     }
 }
 
-/// Returns a string without quotes, and any other value as JSON.
+/// Formats `value` as text: the contents of a JSON string, or the JSON encoding of any other type.
 pub(crate) fn unquoted_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
@@ -88,7 +88,7 @@ fn name_end_index(text: &str) -> usize {
     ends.filter(|at| !escaped(*at)).min().unwrap_or(text.len())
 }
 
-/// Returns the index of the `]` that closes the current bracket, ignoring quoted strings.
+/// Given the `text` after a `[`, returns the index of the matching `]`. Ignores brackets inside quotes.
 fn closing_bracket_index(text: &str) -> Option<usize> {
     let (mut quote, mut depth) = (None, 0);
     for (at, c) in text.char_indices() {

@@ -1,7 +1,8 @@
 //! Parses, compares and formats resource quantities such as `1Gi` and `500m`.
 //!
-//! Invariants: equal amounts compare equal regardless of suffix, and formatting a canonical quantity again does not
-//! change it. Amounts below 1n, which Kubernetes rounds up, are not modelled.
+//! Invariants: equal amounts compare equal regardless of suffix. Reformatting a canonical quantity does not change it.
+//!
+//! Amounts below one billionth of a unit (`1n`) are not modelled. Kubernetes rounds them up.
 
 use std::{cmp::Ordering, fmt};
 
@@ -25,9 +26,10 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
-/// Returns the quantity `text` in canonical form, or `None` if `text` is invalid. The canonical form is a whole number
-/// with the largest possible suffix: `1.5Gi` becomes `1536Mi` (Kubernetes API reference, `Quantity`). Binary suffixes
-/// stay binary where possible. The amount is first rounded up to a multiple of `precision`, given in units of 10^-9.
+/// Converts a quantity to canonical form, for example `1.5Gi` to `1536Mi`. Returns `None` if `text` is invalid.
+///
+/// The amount is rounded up to a multiple of `precision`, in billionths of a unit. It is then written as a whole number
+/// with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where possible.
 pub(super) fn canonicalize_quantity(text: &str, precision: i128) -> Option<String> {
     let exact = parse_quantity_as_nanos(text)?;
     let amount = (exact + (precision - 1) * exact.signum()) / precision * precision;
@@ -55,8 +57,9 @@ fn format_quantity(amount: i128, binary: bool, with_exponent: bool) -> String {
     }
 }
 
-/// A parsed Kubernetes resource quantity that supports addition and subtraction. The first non-zero operand of a sum
-/// decides whether the sum is formatted with binary (`Mi`) or decimal (`M`) suffixes.
+/// A parsed Kubernetes resource quantity that supports addition and subtraction.
+///
+/// A sum keeps the suffix style of its first non-zero term: binary (`Mi`) or decimal (`M`).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ParsedQuantity {
     nanos: i128,
@@ -128,10 +131,12 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
     ("E", 18),
 ];
 
-/// Divides `number` by `factor` while there is no remainder, at most `max_times` times. Returns the quotient and the
-/// division count, which selects a unit suffix. For 0 the count is 3: "no suffix" in `DECIMAL_SUFFIXES`.
+/// Divides `number` by `factor` while there is no remainder, at most `max_times` times.
+///
+/// Returns the quotient and the number of divisions, from which the caller picks a unit suffix.
 fn divide_while_divisible(mut number: i128, factor: i128, max_times: usize) -> (i128, usize) {
     if number == 0 {
+        // Zero has no suffix, and 3 is the index of the empty suffix in `DECIMAL_SUFFIXES`.
         return (0, 3);
     }
     let mut times = 0;

@@ -1,6 +1,6 @@
 //! The state of the [`ApiServer`], and the read methods that in-process controllers and kubelets use.
 //!
-//! Reads have no side effects. HTTP requests enter through `rest`.
+//! Reads have no side effects. HTTP requests are handled in the `verbs::rest` module.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -158,7 +158,7 @@ impl ApiServer {
         self.store.subscribe_revisions()
     }
 
-    /// Returns the request counts, keyed by user agent and `verb resource`.
+    /// Returns the number of requests by user agent and action, for example `("kubectl", "list pods")`.
     #[must_use]
     pub fn request_counts(&self) -> &BTreeMap<(String, String), u64> {
         &self.calls

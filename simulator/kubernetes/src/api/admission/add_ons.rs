@@ -10,13 +10,14 @@ use crate::{
     object::Meta,
 };
 
-/// Image of the sidecar that the service mesh injects. It runs until it is terminated.
+/// Image of the sidecar that the service mesh injects. The sidecar never exits on its own.
 pub const MESH_IMAGE: &str = "mesh-proxy:v1";
 
 /// Name of the sidecar container that the service mesh injects.
 pub const MESH_CONTAINER: &str = "mesh-proxy";
 
-/// Label or annotation with which a pod opts out of sidecar injection, as in Istio ("Installing the Sidecar").
+/// The label or annotation key with which a pod opts out of sidecar injection. See "Installing the Sidecar" in the
+/// Istio documentation.
 const SIDECAR_INJECT_KEY: &str = "sidecar.istio.io/inject";
 
 /// The third-party admission add-ons that are enabled in the cluster.
@@ -33,8 +34,9 @@ impl ApiServer {
         self.add_ons = add_ons;
     }
 
-    /// Injects the service mesh sidecar into a new pod, as its first container. This position imitates real meshes:
-    /// Linkerd uses it, and Istio uses it when configured to start applications only after the proxy.
+    /// Injects the service mesh sidecar into a new pod, as the first container.
+    ///
+    /// Linkerd also puts its proxy first. So does Istio, if it is configured to start the proxy before the application.
     pub(crate) fn inject_sidecar(&self, pod: &mut Value) {
         if !self.add_ons.mesh || opts_out_of_injection(pod) {
             return;
@@ -49,7 +51,8 @@ impl ApiServer {
         }
     }
 
-    /// Enforces the policy against ownerless pods, with the status code and message of a ValidatingAdmissionPolicy.
+    /// Rejects a pod without `ownerReferences` if the `owned_pods_only` add-on is enabled. The error imitates a denial
+    /// by a ValidatingAdmissionPolicy.
     pub(super) fn check_pod_owner_policy(&self, r: &Resource, object: &Value) -> ApiResult<()> {
         let has_owner = !object.items("/metadata/ownerReferences").is_empty();
         if !self.add_ons.owned_pods_only || r.id != PODS.id || has_owner {

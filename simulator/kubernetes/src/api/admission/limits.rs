@@ -64,7 +64,8 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Fills gaps in a container's requests or limits from `defaults`. Returns the added resource names, such as `cpu`.
+/// Adds the entries of `defaults` that are missing from `given`, a container's requests or limits. Returns the names of
+/// the added resources, such as `cpu`.
 fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
     let missing = |name: &&String| given.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
@@ -119,11 +120,12 @@ pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     violations
 }
 
-/// Returns a PVC's violations of a LimitRange. PVCs have only requests, no limits.
+/// Checks a PVC's requests against the minimum and maximum of a LimitRange. Returns a message for each violation.
 pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<String> {
     let requests = parse_resource_list(&spec["resources"]["requests"]);
     let mut violations = Vec::new();
     for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {
+        // A PVC has no limits, so both bounds apply to its requests.
         LimitCheck { limit, requests: &requests, limits: &requests }
             .collect_violations(&mut violations);
     }
@@ -148,7 +150,7 @@ impl LimitCheck<'_> {
             violations.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
-            violations.push("not modelled: maxLimitRequestRatio of a LimitRange".to_owned());
+            violations.push("not modelled: a LimitRange with maxLimitRequestRatio".to_owned());
         }
     }
 

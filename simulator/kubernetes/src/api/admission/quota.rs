@@ -18,7 +18,8 @@ use crate::{
     object::Meta,
 };
 
-/// Resources that every container must specify if a quota covers them.
+/// The ResourceQuota keys that make a request or limit mandatory. For example, with a quota on `limits.cpu`, every
+/// container must set a CPU limit.
 const REQUIRED_CONTAINER_RESOURCES: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 

@@ -116,8 +116,10 @@ impl AcceptedCrdNames {
         taken
     }
 
-    /// Computes a CRD's new `acceptedNames`. Each field (`plural`, `kind`, ...) gets its `desired` value, but keeps its
-    /// `current` value if another CRD uses the desired name. Also returns the reason and message of the last conflict.
+    /// Returns a CRD's new `status.acceptedNames`, and the reason and message of the last name conflict, if any.
+    ///
+    /// A field such as `plural` conflicts if another CRD uses its `desired` value. That field keeps its `current`
+    /// value.
     fn accept_names(
         &self,
         desired: &Value,

@@ -32,7 +32,8 @@ use crate::{
 /// Interval between checks for remaining objects of a terminating CRD.
 const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
-/// How far [`ApiServer::install_crd`] backdates a CRD. The API server delays create requests while a CRD is new.
+/// How far [`ApiServer::install_crd`] backdates a CRD, so that its custom resources can be created immediately. The API
+/// server would delay their creation if the CRD were new.
 const INSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
@@ -53,7 +54,8 @@ impl ApiServer {
         }
     }
 
-    /// Subscribes to the time at which the CRD controllers next have work. The value is `None` while they are idle.
+    /// Returns a watch channel that holds the time when the next CRD reconciliation is due, or `None` if none is
+    /// queued.
     #[must_use]
     pub fn subscribe_crd_due_time(&self) -> watch::Receiver<Option<Timestamp>> {
         self.crd_queue.next.subscribe()
@@ -85,7 +87,7 @@ impl ApiServer {
         }
     }
 
-    /// Queues the other CRDs of the same group, whose name conflicts may now be resolved.
+    /// Queues all other CRDs in the API group of the CRD `name`. That CRD may have released a name that they need.
     fn requeue_crd_group(&mut self, writer: &WriteContext, name: &str) {
         let group = name.split_once('.').map_or("", |(_, group)| group);
         for other in self.store.list(&DEFINITIONS.id, None) {
@@ -133,7 +135,7 @@ impl ApiServer {
         }
     }
 
-    /// Removes the cleanup finalizer, which deletes the CRD unless it has other finalizers.
+    /// Removes the cleanup finalizer from a terminating CRD. If no other finalizer remains, the CRD is deleted.
     fn remove_cleanup_finalizer(&mut self, writer: &WriteContext, mut definition: Value) {
         remove_finalizer(&mut definition, CRD_CLEANUP_FINALIZER);
         self.write_crd_status(writer, definition);

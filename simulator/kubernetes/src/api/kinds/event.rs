@@ -118,7 +118,9 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     }
 }
 
-/// Fills in the fields that `event` lacks, because a real API server serializes some fields even when they are empty.
+/// Copies each field of `shown` that `event` lacks into `event`.
+///
+/// This imitates a real API server, which serializes some fields even when they are empty.
 fn add_missing_fields(event: &mut Value, shown: &Value) {
     let event = ensure_object(event);
     for (name, value) in shown.as_object().into_iter().flatten() {

@@ -64,7 +64,7 @@ fn set_defaults(job: &mut Value) {
     }
 }
 
-/// Returns the labels that identify the pods of a Job without `manualSelector`.
+/// Returns the labels that the API server adds to a Job's pod template, unless the Job sets `manualSelector`.
 fn generated_labels(job: &Value) -> [(&'static str, String); 4] {
     let labels = [
         ("controller-uid", job.uid()),
@@ -171,7 +171,9 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
     immutable.into_iter().filter(is_changed).map(cause).collect()
 }
 
-/// Returns a pod template without its scheduling fields, which are mutable until a suspended Job first starts.
+/// Returns a copy of a pod template without its labels, annotations and scheduling fields, such as `nodeSelector`.
+///
+/// A suspended Job that has never started may still change these fields.
 fn without_scheduling_fields(template: &Value) -> Value {
     let mut template = template.clone();
     for (path, fields) in [

@@ -22,7 +22,7 @@ pub(crate) struct Kind {
     /// The storage key: `plural.group`, or just the plural in the core group.
     pub id: &'static str,
     pub api: (&'static str, &'static str),
-    /// The plural, singular and kind names.
+    /// The plural name, the singular name and the kind, for example `["pods", "pod", "Pod"]`.
     pub names: [&'static str; 3],
     pub short_names: &'static [Cow<'static, str>],
     pub categories: &'static [Cow<'static, str>],
@@ -44,12 +44,14 @@ pub(crate) struct Kind {
     /// Whether a cluster-scoped kind supports `deletecollection`. Namespaced kinds always do.
     pub delete_collection: bool,
     pub undeletable: &'static [&'static str],
-    /// The warning for a delete without a `propagationPolicy`. Set only for kinds that orphan dependents by default.
+    /// The warning that a delete request without a `propagationPolicy` will orphan the object's dependents. `None` for
+    /// kinds that delete their dependents by default.
     pub orphan_warning: Option<&'static str>,
     pub deprecation: Option<&'static str>,
     /// The prefix of this kind's keys in a real API server's etcd. Empty if the prefix is just the plural name.
     pub etcd_prefix: &'static str,
-    /// Set if this kind is only a view of another kind's objects (`events.k8s.io` Events). Converts between the two.
+    /// The conversions for a kind that shares its stored objects with a kind in another API group. For example,
+    /// `events.k8s.io` Events are stored as core Events.
     pub view: Option<ApiGroupConversion>,
 
     /// Validates an object name. Returns the error message if it is invalid.
@@ -59,9 +61,10 @@ pub(crate) struct Kind {
     pub admit: fn(&mut ApiServer, &mut Value) -> Result<(), ApiError>,
     /// Sets the server-controlled fields of a new object (`PrepareForCreate`).
     pub prepare_create: fn(&mut Value),
-    /// Hook on update: copies protected fields from the live object into the new one (`PrepareForUpdate`).
+    /// Copies the fields that an update must preserve (`PrepareForUpdate` in Kubernetes). Called as
+    /// `prepare_update(new, live)`.
     pub prepare_update: fn(&mut Value, &Value),
-    /// Hook that adds server-provided values to an updated object, such as a pod's default tolerations.
+    /// Adds values that the server fills in during an update. For example, a pod gets its default tolerations.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
     pub validate: fn(&Value) -> Vec<StatusCause>,
@@ -70,12 +73,13 @@ pub(crate) struct Kind {
     pub validate_status: fn(&Value) -> Vec<StatusCause>,
     /// Validating admission for an update, given the new and the live object.
     pub admit_update: fn(&ApiServer, &Value, &Value) -> Result<(), ApiError>,
-    /// Allocates values that must be unique across objects, such as a Service's cluster IP.
+    /// Allocates values that must be unique across objects, such as a Service's cluster IP. Returns the validation
+    /// errors.
     pub allocate: fn(&mut ApiServer, &mut Value) -> Vec<StatusCause>,
     /// Returns the warnings to send for an accepted object.
     pub warn: fn(&Value) -> Vec<String>,
 
-    /// Hook that checks an object's spec (second argument) against a LimitRange (first), and lists the violations.
+    /// Returns a message for each way in which an object violates a LimitRange. Called as `limits(limit_range, spec)`.
     pub limits: Option<fn(&Value, &Value) -> Vec<String>>,
     /// Returns the amounts that an object counts against its namespace's ResourceQuotas.
     pub uses: fn(&Value) -> ResourceAmounts,

@@ -51,7 +51,7 @@ type JsonFields = Map<String, Value>;
 
 macro_rules! built_ins {
     ($($module:ident::$name:ident),* $(,)?) => {
-        /// The built-in resources.
+        /// Re-exports every built-in resource, such as `PODS`, and lists them all in `BUILT_INS`.
         pub mod list {
             use super::Resource;
 
@@ -103,7 +103,9 @@ pub(super) fn prepare_for_create(r: &Resource, object: &mut Value) {
     (r.rules.prepare_create)(object);
 }
 
-/// Discards changes that a write to `subresource` may not make, by copying those fields from the stored object `live`.
+/// Resets the fields that an update may not change to their values in the stored object `live`.
+///
+/// The fields depend on `subresource`. For example, a write to `status` cannot change `spec`.
 pub(super) fn prepare_for_update(
     r: &Resource,
     subresource: &str,

@@ -1,6 +1,6 @@
-//! Validation and table helpers shared by StatefulSets, Deployments, ReplicaSets and Jobs.
+//! Validation and `kubectl get` table helpers shared by StatefulSets, Deployments, ReplicaSets and Jobs.
 //!
-//! Invariants: the selector matches the labels of the pod template.
+//! Invariants: a workload is valid only if its `spec.selector` matches the labels of its pod template.
 
 use std::borrow::Cow::Borrowed;
 
@@ -36,7 +36,9 @@ pub(super) fn validate_workload_spec(deployment: &Value) -> Vec<StatusCause> {
     causes
 }
 
-/// Validates a workload's `spec.selector`. An empty selector is rejected with `empty_error`, if that is set.
+/// Checks that a workload's `spec.selector` is set and matches the labels of its pod template.
+///
+/// `empty_error` is the error message for an empty selector (`{}`). Pass `None` to allow an empty selector.
 pub(super) fn check_selector(
     spec: &Value,
     empty_error: Option<&str>,
@@ -66,7 +68,7 @@ pub(super) fn check_template_contents(spec: &Value, causes: &mut Vec<StatusCause
     causes.extend(pod::validation::validate(&spec["template"]["spec"], "spec.template.spec"));
 }
 
-/// Validates the template of a workload whose pods always restart.
+/// Validates a workload's pod template, and requires its `restartPolicy` to be `Always`.
 pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
     check_template_contents(spec, causes);
     let policy = spec["template"]["spec"]["restartPolicy"].as_str().unwrap_or_default();

@@ -1,7 +1,7 @@
-//! The attributes of a request that RBAC rules match, and the `403 Forbidden` error that names them.
+//! Extracts what RBAC needs from a request, such as its verb and resource, and builds the `403 Forbidden` error.
 //!
-//! Invariants: the attributes depend only on the method and the URL, so an unknown resource is denied before it is
-//! reported as missing.
+//! Invariants: only the HTTP method and the URL are used. An unauthorized request therefore gets 403, not 404, even if
+//! its resource does not exist.
 
 use http::Method;
 use serde_json::json;
@@ -132,7 +132,8 @@ fn resource_verb(method: &Method, is_named: bool, query: &Query) -> &'static str
     }
 }
 
-/// Returns the object name in the field selector of a list or watch. RBAC matches that name against `resourceNames`.
+/// Returns `NAME` from a `metadata.name=NAME` field selector, or `""` if there is none. For a list or watch, RBAC
+/// matches this name against a rule's `resourceNames`.
 fn name_in_field_selector(query: &Query) -> &str {
     let mut terms = query.get("fieldSelector").unwrap_or_default().split(',');
     let name = terms.find_map(|term| term.strip_prefix("metadata.name="));

@@ -1,11 +1,13 @@
-//! The default ClusterRoles and ClusterRoleBindings of Kubernetes 1.34 that concern ordinary clients: the discovery
-//! roles, the user-facing roles and `system:auth-delegator`. They are not stored, so clients cannot read them.
+//! A subset of the default ClusterRoles and ClusterRoleBindings of Kubernetes 1.34.
+//!
+//! Includes the discovery roles, the user-facing roles such as `view`, and `system:auth-delegator`. The authorizer
+//! enforces them, but clients cannot read them through the API.
 
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 
-/// The verbs, API group and resources of a rule. Lists are separated by spaces, and `core` stands for the core group.
+/// An RBAC rule as `(verbs, API group, resources)`, for example `("get list", "core", "pods services")`.
 type CompactPolicyRule = (&'static str, &'static str, &'static str);
 
 const READ_VERBS: &str = "get list watch";
@@ -109,7 +111,7 @@ pub(super) fn default_rbac_objects() -> &'static [Value] {
     &ROLES_AND_BINDINGS
 }
 
-/// Returns the roles that are not aggregated, with their bindings.
+/// Returns the ClusterRole `cluster-admin` and system roles such as `system:discovery`, each with its binding.
 fn system_roles() -> Vec<Value> {
     let everything = [resource_rules(&[("*", "*", "*")]), url_rules("*", "*")].concat();
     let roles = [
@@ -140,8 +142,10 @@ fn system_roles() -> Vec<Value> {
     objects.collect()
 }
 
-/// Returns the aggregated ClusterRoles `view`, `edit` (which includes `view`) and `admin` (which includes `edit`). Each
-/// also includes every ClusterRole with its `aggregate-to-` label.
+/// Returns the default ClusterRoles `view`, `edit` and `admin`, and the roles that supply their rules.
+///
+/// All three are aggregated: for example, `view` includes every ClusterRole labelled `aggregate-to-view`. In the same
+/// way, `edit` includes `view`, and `admin` includes `edit`.
 fn user_facing_roles() -> Vec<Value> {
     let labels =
         |role: &str| json!({format!("rbac.authorization.k8s.io/aggregate-to-{role}"): "true"});

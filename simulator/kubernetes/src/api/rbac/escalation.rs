@@ -118,7 +118,7 @@ impl ApiServer {
     }
 }
 
-/// Whether an update leaves the object unchanged, apart from the metadata that garbage collection uses.
+/// Whether an update changes nothing except `ownerReferences`, `finalizers` and `managedFields`.
 fn differs_only_in_gc_metadata(object: &Value, live: &Value) -> bool {
     let content = |object: &Value| {
         let mut content = object.clone();

@@ -26,7 +26,7 @@ use super::{
     ApiError, ApiResult, ApiServer, Request, error::join_error_messages, verbs::rest::client_name,
 };
 
-/// The authorization state that is not stored as API objects.
+/// The authorizer's internal state: roles and bindings hidden from clients, users by `User-Agent`, and past denials.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RbacState {
     unstored: Vec<Arc<Value>>,
@@ -41,19 +41,23 @@ pub(super) struct Decision {
 }
 
 impl ApiServer {
-    /// Adds a role or binding that the authorizer enforces, but that clients cannot read or edit. Storing the object
-    /// would use up a revision and a random UID, and so change how the rest of a seeded simulation runs.
+    /// Adds a role or binding that the authorizer enforces, but that clients cannot read or edit.
+    ///
+    /// Unlike a normal create, this uses up no revision and draws no random UID. Either would change how the rest of a
+    /// seeded simulation runs.
     pub fn add_unstored_rbac_object(&mut self, object: Value) {
         self.rbac.unstored.push(Arc::new(object));
     }
 
-    /// Authenticates every request whose `User-Agent` is `agent` as `username`. This avoids an `Impersonate-User`
-    /// header, which would make the requests larger and so change their latency on the simulated network.
+    /// Makes future requests with the `User-Agent` header `agent` act as the user `username`.
+    ///
+    /// The client then needs no `Impersonate-User` header. That header would enlarge its requests, and so change their
+    /// latency on the simulated network.
     pub fn authenticate_user_agent(&mut self, agent: &str, username: &str) {
         self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
     }
 
-    /// Returns the message of each distinct request that RBAC has denied.
+    /// Returns the error messages of all RBAC denials so far, without duplicates.
     #[must_use]
     pub fn rbac_denials(&self) -> &BTreeSet<String> {
         &self.rbac.denials

@@ -1,6 +1,7 @@
 //! Finds the bindings that apply to a user, and the rules of the roles that they reference.
 //!
-//! Invariants: a stored role hides an unstored or default role of the same name.
+//! Invariants: if roles share a name, the one created through the API wins. It overrides a default role, and a role
+//! from [`ApiServer::add_unstored_rbac_object`].
 
 use std::{collections::BTreeMap, fmt};
 
@@ -66,16 +67,21 @@ impl ApiServer {
         self.collect_aggregated_rules(role, &[])
     }
 
-    /// Returns the rules of `role`. The aggregation controller fills in only stored ClusterRoles, so the rules of an
-    /// aggregated role outside storage, such as the default `admin`, are computed here.
+    /// Returns the rules of `role`, including aggregated rules.
+    ///
+    /// `parents` names the roles whose aggregation led to `role`. They are skipped to avoid cycles.
     fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
+        // A role without a UID, such as the default `admin`, is not stored. The aggregation controller never fills in
+        // its rules, so compute them here.
         if role["aggregationRule"].is_object() && role.uid().is_empty() {
             return self.collect_aggregated_rules(role, parents);
         }
         role["rules"].as_array().into_iter().flatten().collect()
     }
 
-    /// Collects the rules that the `aggregationRule` of `role` selects. Skips the roles in `parents`, to avoid cycles.
+    /// Collects the rules of the ClusterRoles that the `aggregationRule` of `role` selects.
+    ///
+    /// `parents` names the roles whose aggregation led to `role`. They are skipped to avoid cycles.
     fn collect_aggregated_rules<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         let parents = [parents, &[role.name()]].concat();
         let mut candidates = BTreeMap::new();
@@ -96,7 +102,10 @@ impl ApiServer {
         rules
     }
 
-    /// Lists the roles or bindings in `namespace`: stored ones, then those added outside storage, then the defaults.
+    /// Lists the roles or bindings in `namespace`, in order of precedence.
+    ///
+    /// Objects created through the API come first, then those from [`Self::add_unstored_rbac_object`], then the
+    /// Kubernetes defaults.
     fn rbac_objects<'a>(
         &'a self,
         r: &'a Resource,
@@ -109,7 +118,7 @@ impl ApiServer {
     }
 }
 
-/// Returns the resource and the namespace of the role that a binding references.
+/// Returns where to look up a binding's `roleRef`: `(ROLES, namespace)` or `(CLUSTER_ROLES, "")`.
 pub(super) fn referenced_role_location(binding: &Value) -> (&'static Resource, &str) {
     if binding["roleRef"]["kind"] == "Role" {
         (&ROLES, binding.namespace())

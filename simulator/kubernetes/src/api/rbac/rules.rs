@@ -30,7 +30,9 @@ pub(super) fn rule_allows_request(rule: &Value, request: &RequestAttributes) -> 
     }
 }
 
-/// Whether an RBAC rule covers the requested resource. `*/scale` is a wildcard, but `pods/*` is not.
+/// Whether `pattern`, an entry in an RBAC rule's `resources`, matches the request.
+///
+/// `*/scale` matches the `scale` subresource of any resource. The `*` in `pods/*` is not a wildcard.
 fn matches_resource(pattern: &str, request: &ResourceAttributes) -> bool {
     match pattern.split_once('/') {
         None => pattern == "*" || (pattern == request.resource && request.subresource.is_empty()),
@@ -82,8 +84,9 @@ pub(super) fn format_go_strings(list: &[String]) -> String {
     format!("[{}]", quoted.join(" "))
 }
 
-/// Splits an RBAC rule into permissions with one verb and one target each. Wildcards are not expanded, so a user needs
-/// a wildcard in order to grant one.
+/// Splits an RBAC rule into single permissions, each with one verb and one resource or URL.
+///
+/// A `*` is not expanded. To grant `*`, a user must therefore hold `*`, not just every individual permission.
 fn split_into_permissions(rule: &Value) -> Vec<RequestAttributes> {
     let mut names: Vec<&str> = string_items(&rule["resourceNames"]).collect();
     if names.is_empty() {

@@ -20,8 +20,10 @@ impl User {
         Self::authenticated("kubernetes-admin", vec![PRIVILEGED_GROUP.to_owned()])
     }
 
-    /// Creates an authenticated user, and adds the implicit groups, such as `system:authenticated`. The groups of a
-    /// ServiceAccount are added only if `groups` is empty.
+    /// Creates an authenticated user, and adds the implicit groups, such as `system:authenticated`.
+    ///
+    /// For a ServiceAccount, an empty `groups` defaults to `system:serviceaccounts` and
+    /// `system:serviceaccounts:NAMESPACE`.
     pub(super) fn authenticated(name: &str, groups: Vec<String>) -> Self {
         let mut user = Self { name: name.to_owned(), groups };
         if let Some((namespace, _)) = user.service_account().filter(|_| user.groups.is_empty()) {

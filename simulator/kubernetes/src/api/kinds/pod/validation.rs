@@ -242,7 +242,9 @@ fn immutable_spec_error(pod: &Value, live: &Value) -> StatusCause {
     StatusCause::forbidden("spec", IMMUTABLE_SPEC_MESSAGE)
 }
 
-/// Returns `pod`'s spec with allowed edits reverted to `live`'s values. Any remaining difference is forbidden.
+/// Returns the spec of the updated `pod`, with mutable fields such as images reset to their values in `live`.
+///
+/// If the result still differs from the spec of `live`, the update changed an immutable field.
 fn spec_with_allowed_edits_undone(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
