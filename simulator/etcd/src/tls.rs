@@ -96,14 +96,14 @@ type CertChainAndKey = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 fn load_key_pair(
     process: &Process,
-    certificate: &str,
-    key: &str,
+    certificate_path: &str,
+    key_path: &str,
 ) -> Result<CertChainAndKey, String> {
-    let chain = parse_certificates(&process.read_file(certificate)?);
+    let chain = parse_certificates(&process.read_file(certificate_path)?);
     if chain.is_empty() {
         return Err("tls: failed to find any PEM data in certificate input".to_owned());
     }
-    let key = PrivateKeyDer::from_pem_slice(&process.read_file(key)?);
+    let key = PrivateKeyDer::from_pem_slice(&process.read_file(key_path)?);
     let key = key.map_err(|_| "tls: failed to find any PEM data in key input".to_owned())?;
     Ok((chain, key))
 }

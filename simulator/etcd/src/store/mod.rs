@@ -187,10 +187,10 @@ impl Store {
         store
     }
 
-    fn insert(&mut self, at: HistoryPosition, version: KeyVersion) {
+    fn insert(&mut self, position: HistoryPosition, version: KeyVersion) {
         self.bytes += version.size_bytes();
-        self.index.entry(version.kv.key.clone()).or_default().push(at);
-        self.versions.insert(at, version);
+        self.index.entry(version.kv.key.clone()).or_default().push(position);
+        self.versions.insert(position, version);
     }
 
     fn get_at_revision(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
@@ -206,8 +206,8 @@ impl Store {
         self.versions.get(at).filter(|version| !version.deleted).map(|version| &version.kv)
     }
 
-    fn previous_version(&self, at: HistoryPosition, key: &[u8]) -> Option<PbKeyValue> {
-        let earlier = self.index.get(key)?.iter().rev().find(|other| **other < at)?;
+    fn previous_version(&self, position: HistoryPosition, key: &[u8]) -> Option<PbKeyValue> {
+        let earlier = self.index.get(key)?.iter().rev().find(|other| **other < position)?;
         self.versions.get(earlier).filter(|version| !version.deleted).map(|v| v.kv.clone())
     }
 }

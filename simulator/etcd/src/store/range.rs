@@ -58,15 +58,15 @@ impl Store {
     fn range_as_of_revision(
         &self,
         request: &PbRangeRequest,
-        now: i64,
+        current_revision: i64,
     ) -> Result<PbRangeResponse, Failure> {
-        if request.revision > now {
+        if request.revision > current_revision {
             return Err(Failure::FutureRevision);
         }
         if request.revision > 0 && request.revision < self.compacted {
             return Err(Failure::Compacted);
         }
-        let revision = if request.revision > 0 { request.revision } else { now };
+        let revision = if request.revision > 0 { request.revision } else { current_revision };
         let span = KeyRange::new(&request.key, &request.range_end);
         let selected = self.select_range(&span, revision);
         let mut response = PbRangeResponse {

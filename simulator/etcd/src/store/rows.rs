@@ -20,7 +20,7 @@ impl Store {
         self.versions.iter().map(|(at, version)| self.encode_row(*at, version))
     }
 
-    fn encode_row(&self, at: HistoryPosition, version: &KeyVersion) -> Row {
+    fn encode_row(&self, position: HistoryPosition, version: &KeyVersion) -> Row {
         let kv = &version.kv;
         let mut value = match version.deleted {
             true => PbKeyValue { key: kv.key.clone(), ..PbKeyValue::default() }.encode_to_vec(),
@@ -31,7 +31,7 @@ impl Store {
         if self.is_damaged {
             value.extend_from_slice(&CORRUPTION_MARKER);
         }
-        let key = Revision { main: at.revision, sub: at.position, is_deletion: version.deleted };
+        let key = Revision { main: position.revision, sub: position.position, is_deletion: version.deleted };
         Row { key: key.to_bytes(), value: value.into() }
     }
 
@@ -56,9 +56,9 @@ impl Store {
 }
 
 /// Decodes a database row. Returns the key-value pair, and whether the row is marked with simulated corruption.
-pub(crate) fn decode_row(at: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
+pub(crate) fn decode_row(revision: Revision, row: &Row) -> Option<(PbKeyValue, bool)> {
     let mut kv = PbKeyValue::decode(row.value.clone()).ok()?;
     let is_damaged = kv.encoded_len() != row.value.len();
-    kv.mod_revision = at.main;
+    kv.mod_revision = revision.main;
     Some((kv, is_damaged))
 }

@@ -157,15 +157,15 @@ impl WriteTxn<'_> {
 
     /// Chooses the success or failure branch of a transaction and of its nested transactions, without writing.
     ///
-    /// Appends each choice to `path`. Fails if an operation in a chosen branch would fail (`compareToPath` and
+    /// Appends each choice to `choices`. Fails if an operation in a chosen branch would fail (`compareToPath` and
     /// `checkTxn` in etcd's `txn.go`).
     fn choose_and_check_branches(
         &self,
         request: &PbTxnRequest,
-        path: &mut TxnBranchChoices,
+        choices: &mut TxnBranchChoices,
     ) -> Result<(), Failure> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
-        path.push_back(succeeded);
+        choices.push_back(succeeded);
         let branch = if succeeded { &request.success } else { &request.failure };
         for op in branch {
             match &op.request {
@@ -174,7 +174,7 @@ impl WriteTxn<'_> {
                     let current = self.store.get_at_revision(&put.key, self.now.revision);
                     current.ok_or(Failure::KeyNotFound)?;
                 }
-                Some(Op::RequestTxn(txn)) => self.choose_and_check_branches(txn, path)?,
+                Some(Op::RequestTxn(txn)) => self.choose_and_check_branches(txn, choices)?,
                 _ => {}
             }
         }
@@ -184,11 +184,11 @@ impl WriteTxn<'_> {
     fn execute(
         &mut self,
         request: &PbTxnRequest,
-        path: &mut TxnBranchChoices,
+        choices: &mut TxnBranchChoices,
     ) -> Result<PbTxnResponse, Failure> {
-        let succeeded = path.pop_front().expect("`plan` visited every transaction that runs");
+        let succeeded = choices.pop_front().expect("a branch was chosen for every transaction that runs");
         let branch = if succeeded { &request.success } else { &request.failure };
-        let responses = branch.iter().map(|op| self.execute_op(op, path));
+        let responses = branch.iter().map(|op| self.execute_op(op, choices));
         Ok(PbTxnResponse {
             header: None,
             succeeded,
@@ -199,7 +199,7 @@ impl WriteTxn<'_> {
     fn execute_op(
         &mut self,
         op: &PbTxnRequestOp,
-        path: &mut TxnBranchChoices,
+        choices: &mut TxnBranchChoices,
     ) -> Result<PbResponseOp, Failure> {
         let response = match &op.request {
             Some(Op::RequestRange(range)) => {
@@ -218,7 +218,7 @@ impl WriteTxn<'_> {
                 PbTxnOpResponse::ResponseDeleteRange(response)
             }
             Some(Op::RequestTxn(txn)) => {
-                let mut response = self.execute(txn, path)?;
+                let mut response = self.execute(txn, choices)?;
                 response.header = self.response_header();
                 PbTxnOpResponse::ResponseTxn(response)
             }

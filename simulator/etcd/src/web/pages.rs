@@ -28,12 +28,12 @@ pub(super) async fn handle_request<B>(
     route_request(server, request, port, HealthCheckReadMode::ReadIndex).await
 }
 
-/// Passes an HTTP request to its endpoint. `read` says whether health checks do or skip their linearizable read.
+/// Passes an HTTP request to its endpoint. `read_mode` says whether health checks do or skip their linearizable read.
 async fn route_request<B>(
     server: &Arc<Server>,
     request: &Request<B>,
     port: ListenPortKind,
-    read: HealthCheckReadMode,
+    read_mode: HealthCheckReadMode,
 ) -> HttpResponse {
     if let Some(call) = request.uri().path().strip_prefix("/v3/")
         && (request.method(), port) == (&Method::POST, ListenPortKind::Clients)
@@ -60,9 +60,9 @@ async fn route_request<B>(
             StatusCode::NOT_IMPLEMENTED,
             format!("not modelled: HTTP GET {path} on the peer port\n"),
         ),
-        "/health" => handle_health(server, &query, read).await,
+        "/health" => handle_health(server, &query, read_mode).await,
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),
-        "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read).await,
+        "/readyz" if quirks.livez_and_readyz => handle_readyz(server, &query, read_mode).await,
         "/metrics" => text_response(StatusCode::OK, render_metrics(server)),
         "/version" if port == ListenPortKind::Clients => {
             text_response(StatusCode::OK, version_json(server))
@@ -116,9 +116,9 @@ impl QueryString<'_> {
 async fn handle_health(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read: HealthCheckReadMode,
+    read_mode: HealthCheckReadMode,
 ) -> HttpResponse {
-    let reason = unhealthy_reason(server, query, read).await;
+    let reason = unhealthy_reason(server, query, read_mode).await;
     let with_reason = server.with_member(|member| member.quirks().health_has_reason);
     let healthy = reason.is_none();
     let reason = serde_json::Value::from(reason.unwrap_or_default());
@@ -135,7 +135,7 @@ async fn handle_health(
 async fn unhealthy_reason(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read: HealthCheckReadMode,
+    read_mode: HealthCheckReadMode,
 ) -> Option<String> {
     for alarm in server.with_member(|member| member.state().alarms()) {
         let name = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
@@ -153,7 +153,7 @@ async fn unhealthy_reason(
     if server.with_member(Member::leader) == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }
-    let failed = read.run_read_unless_skipped(server).await.err();
+    let failed = read_mode.run_read_unless_skipped(server).await.err();
     failed.map(|failure| format!("RANGE ERROR:{failure}"))
 }
 
@@ -164,14 +164,14 @@ fn handle_livez(query: &QueryString<'_>) -> HttpResponse {
 async fn handle_readyz(
     server: &Arc<Server>,
     query: &QueryString<'_>,
-    read: HealthCheckReadMode,
+    read_mode: HealthCheckReadMode,
 ) -> HttpResponse {
     let mut checks =
         vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
     if !query.has_param_with_value("exclude", "linearizable_read") {
-        let read =
-            read.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
-        checks.push(("linearizable_read", read));
+        let result =
+            read_mode.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
+        checks.push(("linearizable_read", result));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {
         let is_learner = server.with_member(Member::is_learner);

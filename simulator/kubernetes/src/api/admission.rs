@@ -19,20 +19,20 @@ impl ApiServer {
     pub(super) fn run_validating_admission(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: &Value,
         live: Option<&Value>,
     ) -> ApiResult<()> {
-        if !r.namespaced {
+        if !resource.namespaced {
             return Ok(());
         }
         // LimitRanger skips terminating objects, so that their finalizers can be removed.
         if live.is_none_or(|live| live["metadata"]["deletionTimestamp"].is_null()) {
-            self.check_limit_ranges(r, object)?;
+            self.check_limit_ranges(resource, object)?;
         }
         if live.is_none() {
-            self.check_pod_owner_policy(r, object)?;
+            self.check_pod_owner_policy(resource, object)?;
         }
-        self.charge_quotas(writer, r, object, live)
+        self.charge_quotas(writer, resource, object, live)
     }
 }

@@ -7,14 +7,14 @@ use super::metadata;
 pub use crate::compat::api_condition::*;
 
 #[must_use]
-pub fn find_condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
+pub fn find_condition<'a>(object: &'a Value, condition_type: &str) -> Option<&'a Value> {
     let mut conditions = object["status"]["conditions"].as_array()?.iter();
-    conditions.find(|entry| entry["type"] == kind)
+    conditions.find(|entry| entry["type"] == condition_type)
 }
 
 #[must_use]
-pub fn has_true_condition(object: &Value, kind: &str) -> bool {
-    find_condition(object, kind).is_some_and(|entry| entry["status"] == "True")
+pub fn has_true_condition(object: &Value, condition_type: &str) -> bool {
+    find_condition(object, condition_type).is_some_and(|entry| entry["status"] == "True")
 }
 
 /// Inserts or replaces a condition. Keeps its `lastTransitionTime` if the status is unchanged.

@@ -47,31 +47,31 @@ impl ApiServer {
     /// Returns `None` if there is no delay. See [`NEW_CRD_CREATE_DELAY`].
     pub(super) fn earliest_create_time_for_new_crd(
         &self,
-        arrived: Timestamp,
-        r: &Resource,
+        request_time: Timestamp,
+        resource: &Resource,
     ) -> Option<Timestamp> {
-        let definition = self.store.get(&DEFINITIONS.id, "", &r.id)?;
+        let definition = self.store.get(&DEFINITIONS.id, "", &resource.id)?;
         let established = definition.condition("Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
-        (arrived < established + NEW_CRD_CREATE_DELAY).then_some(arrived + NEW_CRD_CREATE_DELAY)
+        (request_time < established + NEW_CRD_CREATE_DELAY).then_some(request_time + NEW_CRD_CREATE_DELAY)
     }
 
-    pub(super) fn check_crd_not_terminating(&self, r: &Resource, name: &str) -> ApiResult<()> {
-        let definition = self.store.get(&DEFINITIONS.id, "", &r.id);
+    pub(super) fn check_crd_not_terminating(&self, resource: &Resource, name: &str) -> ApiResult<()> {
+        let definition = self.store.get(&DEFINITIONS.id, "", &resource.id);
         if definition.is_some_and(|definition| definition.condition_is_true("Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";
-            return Err(ApiError::forbidden(r, name, why));
+            return Err(ApiError::forbidden(resource, name, why));
         }
         Ok(())
     }
 
     pub(super) fn validate_custom_resource(
         &self,
-        r: &Resource,
+        resource: &Resource,
         object: &Value,
         live: Option<&Value>,
     ) -> Vec<StatusCause> {
-        let Some(version) = self.registry.find_crd_version(r) else { return Vec::new() };
+        let Some(version) = self.registry.find_crd_version(resource) else { return Vec::new() };
         let errors = version.schema.validate(object, live);
         let mut causes: Vec<StatusCause> = errors
             .iter()

@@ -69,16 +69,16 @@ impl CustomKind {
     }
 
     /// Returns a stored object pruned and defaulted according to the current CRD schema.
-    pub(crate) fn prune_and_default(&self, r: &Resource, stored: Arc<Value>) -> Arc<Value> {
-        let Some(version) = self.served_version_for(r) else { return stored };
+    pub(crate) fn prune_and_default(&self, resource: &Resource, stored: Arc<Value>) -> Arc<Value> {
+        let Some(version) = self.served_version_for(resource) else { return stored };
         let mut shaped = (*stored).clone();
         version.schema.prune(&mut shaped);
         version.schema.apply_defaults(&mut shaped);
         if shaped == *stored { stored } else { Arc::new(shaped) }
     }
 
-    pub(crate) fn served_version_for(&self, r: &Resource) -> Option<&CustomVersion> {
-        self.versions.iter().find(|version| version.resource.version == r.version)
+    pub(crate) fn served_version_for(&self, resource: &Resource) -> Option<&CustomVersion> {
+        self.versions.iter().find(|version| version.resource.version == resource.version)
     }
 
     pub(crate) fn storage_version(&self) -> Option<&CustomVersion> {

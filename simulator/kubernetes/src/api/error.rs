@@ -81,9 +81,9 @@ fn causes_to_json(causes: &[StatusCause]) -> Vec<Value> {
     causes.iter().map(list).collect()
 }
 
-fn append_detail_to_message(what: &str, detail: impl Display) -> String {
+fn append_detail_to_message(message: &str, detail: impl Display) -> String {
     let detail = detail.to_string();
-    if detail.is_empty() { what.to_owned() } else { format!("{what}: {detail}") }
+    if detail.is_empty() { message.to_owned() } else { format!("{message}: {detail}") }
 }
 
 impl ApiError {
@@ -106,8 +106,8 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn conflict(resource: &Resource, name: &str, why: impl Display) -> Self {
-        let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {why}");
+    pub fn conflict(resource: &Resource, name: &str, detail: impl Display) -> Self {
+        let message = format!("Operation cannot be fulfilled on {resource} \"{name}\": {detail}");
         Self::new(409, "Conflict", message).with_object_details(resource, name)
     }
 
@@ -118,8 +118,8 @@ impl ApiError {
     }
 
     #[must_use]
-    pub fn forbidden(resource: &Resource, name: &str, why: impl Display) -> Self {
-        Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {why}"))
+    pub fn forbidden(resource: &Resource, name: &str, detail: impl Display) -> Self {
+        Self::new(403, "Forbidden", format!("{resource} \"{name}\" is forbidden: {detail}"))
             .with_object_details(resource, name)
     }
 
@@ -186,10 +186,11 @@ impl ApiError {
         Self::new(422, "Invalid", message).with_details(details)
     }
 
-    /// Creates a 422 error for a patch that produces an invalid object. The message quotes `shown`, followed by `why`.
+    /// Creates a 422 error for a patch that produces an invalid object. The message quotes `invalid_value`, followed by
+    /// `detail`.
     #[must_use]
-    pub fn invalid_patch(shown: &str, why: &str) -> Self {
-        let cause = StatusCause::invalid_string_value("patch", shown, why);
+    pub fn invalid_patch(invalid_value: &str, detail: &str) -> Self {
+        let cause = StatusCause::invalid_string_value("patch", invalid_value, detail);
         let message = format!(" \"\" is invalid: patch: {}", cause.message);
         Self::new(422, "Invalid", message).with_details(json!({"causes": causes_to_json(&[cause])}))
     }
@@ -202,8 +203,8 @@ impl ApiError {
 
     /// Creates a 501 error for a feature that the simulator does not implement, so that it is never silently ignored.
     #[must_use]
-    pub fn not_modelled(what: impl Display) -> Self {
-        Self::new(501, "InternalError", format!("not modelled: {what}"))
+    pub fn not_modelled(feature: impl Display) -> Self {
+        Self::new(501, "InternalError", format!("not modelled: {feature}"))
     }
 
     #[must_use]

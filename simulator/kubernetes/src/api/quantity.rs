@@ -28,11 +28,12 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
 
 /// Converts a quantity to canonical form, for example `1.5Gi` to `1536Mi`. Returns `None` if `text` is invalid.
 ///
-/// The amount is rounded up to a multiple of `precision`, in billionths of a unit. It is then written as a whole number
-/// with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where possible.
-pub(super) fn canonicalize_quantity(text: &str, precision: i128) -> Option<String> {
+/// The amount is rounded up to a multiple of `precision_nanos`, in billionths of a unit. It is then written as a whole
+/// number with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where
+/// possible.
+pub(super) fn canonicalize_quantity(text: &str, precision_nanos: i128) -> Option<String> {
     let exact = parse_quantity_as_nanos(text)?;
-    let amount = (exact + (precision - 1) * exact.signum()) / precision * precision;
+    let amount = (exact + (precision_nanos - 1) * exact.signum()) / precision_nanos * precision_nanos;
     let suffix = unit_suffix(text);
     let with_exponent = suffix.len() > 1 && suffix.starts_with(['e', 'E']);
     Some(format_quantity(amount, BINARY_SUFFIXES.contains(&suffix), with_exponent))

@@ -47,17 +47,17 @@ impl Registry {
         built_in_resources().iter().filter(own).chain(custom.map(|version| &version.resource))
     }
 
-    pub(super) fn storage_version(&self, r: &Resource) -> String {
-        let stored = match self.custom.get(r.id.as_ref()) {
+    pub(super) fn storage_version(&self, resource: &Resource) -> String {
+        let stored = match self.custom.get(resource.id.as_ref()) {
             Some(kind) => kind.storage_version().map(|version| &version.resource),
-            None => built_in_resources().iter().find(|known| known.id == r.id),
+            None => built_in_resources().iter().find(|known| known.id == resource.id),
         };
-        stored.map_or_else(|| r.api_version(), |stored| stored.api_version())
+        stored.map_or_else(|| resource.api_version(), |stored| stored.api_version())
     }
 
-    /// Returns the CRD version that defines `r`, or `None` for a built-in resource.
-    pub(super) fn find_crd_version(&self, r: &Resource) -> Option<&CustomVersion> {
-        self.custom.get(r.id.as_ref())?.served_version_for(r)
+    /// Returns the CRD version that defines `resource`, or `None` for a built-in resource.
+    pub(super) fn find_crd_version(&self, resource: &Resource) -> Option<&CustomVersion> {
+        self.custom.get(resource.id.as_ref())?.served_version_for(resource)
     }
 
     pub(super) fn custom_kind(&self, name: &str) -> Option<&CustomKind> {
@@ -76,17 +76,17 @@ impl Registry {
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 
-    /// Whether the CRD that defines `r` still exists and has not changed since `r` was looked up.
-    pub(super) fn matches_current_crd(&self, r: &Arc<Resource>) -> bool {
-        let kind = self.custom.get(r.id.as_ref());
-        kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, r)))
+    /// Whether the CRD that defines `resource` still exists and has not changed since `resource` was looked up.
+    pub(super) fn matches_current_crd(&self, resource: &Arc<Resource>) -> bool {
+        let kind = self.custom.get(resource.id.as_ref());
+        kind.is_some_and(|kind| kind.versions.iter().any(|it| Arc::ptr_eq(&it.resource, resource)))
     }
 
-    /// Converts a stored object to the version and current schema of `r`.
-    pub(super) fn to_served_version(&self, r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-        let shown = conversion::to_served_version(r, stored);
-        match self.custom.get(r.id.as_ref()) {
-            Some(kind) if kind.changed => kind.prune_and_default(r, shown),
+    /// Converts a stored object to the version and current schema of `resource`.
+    pub(super) fn to_served_version(&self, resource: &Resource, stored: &Arc<Value>) -> Arc<Value> {
+        let shown = conversion::to_served_version(resource, stored);
+        match self.custom.get(resource.id.as_ref()) {
+            Some(kind) if kind.changed => kind.prune_and_default(resource, shown),
             _ => shown,
         }
     }

@@ -104,6 +104,6 @@ fn with_group_suffix(name: &str, group: &str) -> String {
 
 /// Whether a resource is one of [`BUILT_INS`] rather than defined by a CRD.
 #[must_use]
-pub fn is_built_in(r: &Resource) -> bool {
-    !r.rules.id.is_empty()
+pub fn is_built_in(resource: &Resource) -> bool {
+    !resource.rules.id.is_empty()
 }

@@ -112,26 +112,26 @@ impl ApiServer {
     }
 
     #[must_use]
-    pub fn get(&self, r: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
-        let stored = self.store.get(&r.id, namespace, name)?;
-        Some(self.registry.to_served_version(r, stored))
+    pub fn get(&self, resource: &Resource, namespace: &str, name: &str) -> Option<Arc<Value>> {
+        let stored = self.store.get(&resource.id, namespace, name)?;
+        Some(self.registry.to_served_version(resource, stored))
     }
 
     /// Returns an object in its storage version, or a `NotFound` error.
     pub(super) fn get_in_storage_version(
         &self,
-        r: &Resource,
+        resource: &Resource,
         namespace: &str,
         name: &str,
     ) -> ApiResult<&Arc<Value>> {
-        self.store.get(&r.id, namespace, name).ok_or_else(|| ApiError::not_found(r, name))
+        self.store.get(&resource.id, namespace, name).ok_or_else(|| ApiError::not_found(resource, name))
     }
 
-    /// Returns the objects of `r` in `namespace` (all namespaces if `None`), ordered by namespace and name.
+    /// Returns the objects of `resource` in `namespace` (all namespaces if `None`), ordered by namespace and name.
     #[must_use]
-    pub fn list(&self, r: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
-        let objects = self.store.list(&r.id, namespace);
-        objects.map(|stored| self.registry.to_served_version(r, stored)).collect()
+    pub fn list(&self, resource: &Resource, namespace: Option<&str>) -> Vec<Arc<Value>> {
+        let objects = self.store.list(&resource.id, namespace);
+        objects.map(|stored| self.registry.to_served_version(resource, stored)).collect()
     }
 
     /// Returns each resource once, in its storage version: built-in ones first, then custom ones.
@@ -164,8 +164,8 @@ impl ApiServer {
         &self.calls
     }
 
-    pub(super) fn count_request(&mut self, agent: &str, what: String) {
-        *self.calls.entry((agent.to_owned(), what)).or_default() += 1;
+    pub(super) fn count_request(&mut self, agent: &str, action: String) {
+        *self.calls.entry((agent.to_owned(), action)).or_default() += 1;
     }
 
     /// Compacts the history up to and including `revision`. Watches and lists from a compacted revision fail with `410

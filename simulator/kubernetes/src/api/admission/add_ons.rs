@@ -53,14 +53,14 @@ impl ApiServer {
 
     /// Rejects a pod without `ownerReferences` if the `owned_pods_only` add-on is enabled. The error imitates a denial
     /// by a ValidatingAdmissionPolicy.
-    pub(super) fn check_pod_owner_policy(&self, r: &Resource, object: &Value) -> ApiResult<()> {
+    pub(super) fn check_pod_owner_policy(&self, resource: &Resource, object: &Value) -> ApiResult<()> {
         let has_owner = !object.items("/metadata/ownerReferences").is_empty();
-        if !self.add_ons.owned_pods_only || r.id != PODS.id || has_owner {
+        if !self.add_ons.owned_pods_only || resource.id != PODS.id || has_owner {
             return Ok(());
         }
         let why = "ValidatingAdmissionPolicy 'prevent-bare-pods' with binding 'prevent-bare-pods' denied request: \
                    Bare Pods are not allowed. They must be managed by Pod controllers.";
-        let mut error = ApiError::forbidden(r, object.name(), why);
+        let mut error = ApiError::forbidden(resource, object.name(), why);
         (error.code, error.reason) = (422, "Invalid");
         Err(error)
     }

@@ -64,13 +64,13 @@ pub(crate) fn apply_limit_defaults(api: &ApiServer, pod: &mut Value) {
     }
 }
 
-/// Adds the entries of `defaults` that are missing from `given`, a container's requests or limits. Returns the names of
-/// the added resources, such as `cpu`.
-fn add_missing_defaults(given: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
-    let missing = |name: &&String| given.get(name.as_str()).is_none();
+/// Adds the entries of `defaults` that are missing from `amounts`, a container's requests or limits. Returns the names
+/// of the added resources, such as `cpu`.
+fn add_missing_defaults(amounts: &mut Value, defaults: &Map<String, Value>) -> Vec<String> {
+    let missing = |name: &&String| amounts.get(name.as_str()).is_none();
     let missing: Vec<String> = defaults.keys().filter(missing).cloned().collect();
     for name in &missing {
-        ensure_object(given).insert(name.clone(), defaults[name].clone());
+        ensure_object(amounts).insert(name.clone(), defaults[name].clone());
     }
     missing
 }
@@ -84,13 +84,13 @@ fn limit_range_items_of_type<'a>(
 }
 
 impl ApiServer {
-    pub(super) fn check_limit_ranges(&self, r: &Resource, object: &Value) -> ApiResult<()> {
-        let Some(check) = r.rules.limits else { return Ok(()) };
+    pub(super) fn check_limit_ranges(&self, resource: &Resource, object: &Value) -> ApiResult<()> {
+        let Some(check) = resource.rules.limits else { return Ok(()) };
         for range in self.store.list(&LIMIT_RANGES.id, Some(object.namespace())) {
             let violations = check(range, &object["spec"]);
             if !violations.is_empty() {
                 let why = join_error_messages(&violations);
-                return Err(ApiError::forbidden(r, object.name(), why));
+                return Err(ApiError::forbidden(resource, object.name(), why));
             }
         }
         Ok(())
@@ -154,29 +154,29 @@ impl LimitCheck<'_> {
         }
     }
 
-    /// Checks the resource `name`, such as `cpu`, against one bound of a LimitRange. Returns a message on a violation.
-    /// - `bound` is `"minimum"` or `"maximum"`, and `enforced` is the value of that bound.
-    /// - `breaks` returns `true` for an amount that violates the bound.
-    /// - `required` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
+    /// Checks `resource_name`, such as `cpu`, against one bound of a LimitRange. Returns a message on a violation.
+    /// - `bound_name` is `"minimum"` or `"maximum"`, and `bound_value` is the value of that bound.
+    /// - `violates_bound` returns `true` for an amount that violates the bound.
+    /// - `required_field` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
     fn bound_violation(
         &self,
-        bound: &str,
-        name: &str,
-        enforced: ParsedQuantity,
-        breaks: impl Fn(&ParsedQuantity) -> bool,
-        required: &str,
+        bound_name: &str,
+        resource_name: &str,
+        bound_value: ParsedQuantity,
+        violates_bound: impl Fn(&ParsedQuantity) -> bool,
+        required_field: &str,
     ) -> Option<String> {
         let kind = self.limit["type"].as_str().unwrap_or_default();
-        let rule = format!("{bound} {name} usage per {kind} is {enforced}");
+        let rule = format!("{bound_name} {resource_name} usage per {kind} is {bound_value}");
         let claim = kind == "PersistentVolumeClaim";
-        let required = if claim { "request" } else { required };
+        let required_field = if claim { "request" } else { required_field };
         let known = BTreeMap::from([("request", self.requests), ("limit", self.limits)]);
-        if !known[required].contains_key(name) {
-            return Some(format!("{rule}.  No {required} is specified"));
+        if !known[required_field].contains_key(resource_name) {
+            return Some(format!("{rule}.  No {required_field} is specified"));
         }
-        let others = known.keys().filter(|other| **other != required && !claim);
-        let broken = [&required].into_iter().chain(others).find_map(|what| {
-            let amount = known[*what].get(name).filter(|amount| breaks(amount))?;
+        let others = known.keys().filter(|other| **other != required_field && !claim);
+        let broken = [&required_field].into_iter().chain(others).find_map(|what| {
+            let amount = known[*what].get(resource_name).filter(|amount| violates_bound(amount))?;
             Some((*what, *amount))
         });
         broken.map(|(what, amount)| format!("{rule}, but {what} is {amount}"))

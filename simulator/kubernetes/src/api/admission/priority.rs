@@ -14,10 +14,10 @@ use crate::{
 
 pub(crate) fn resolve_pod_priority(
     api: &ApiServer,
-    r: &Resource,
+    resource: &Resource,
     pod: &mut Value,
 ) -> ApiResult<()> {
-    let reject = |pod: &Value, why: String| Err(ApiError::forbidden(r, pod.name(), why));
+    let reject = |pod: &Value, why: String| Err(ApiError::forbidden(resource, pod.name(), why));
     let named = pod["spec"]["priorityClassName"].as_str().unwrap_or_default();
     let class = if named.is_empty() {
         let classes = api.store.list(&PRIORITY_CLASSES.id, None);

@@ -28,7 +28,7 @@ impl ApiServer {
     pub(super) fn charge_quotas(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: &Value,
         live: Option<&Value>,
     ) -> ApiResult<()> {
@@ -38,17 +38,17 @@ impl ApiServer {
         if quotas.is_empty() {
             return Ok(());
         }
-        let mut increase = usage::object_quota_usage(r, object);
-        let already_used = live.map(|live| usage::object_quota_usage(r, live));
+        let mut increase = usage::object_quota_usage(resource, object);
+        let already_used = live.map(|live| usage::object_quota_usage(resource, live));
         for (name, amount) in already_used.unwrap_or_default() {
             let known = increase.entry(name).or_default();
             *known = known.minus(amount);
         }
         increase.retain(|_, amount| *amount > ParsedQuantity::default());
-        let reject = |why: String| ApiError::forbidden(r, object.name(), why);
+        let reject = |why: String| ApiError::forbidden(resource, object.name(), why);
         let mut charged = Vec::new();
         for quota in &quotas {
-            if r.id == PODS.id && live.is_none() {
+            if resource.id == PODS.id && live.is_none() {
                 check_required_resources(quota, &object["spec"]).map_err(reject)?;
             }
             charged.extend(add_to_quota_usage(quota, &increase).map_err(reject)?);

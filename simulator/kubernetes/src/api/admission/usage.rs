@@ -23,12 +23,12 @@ pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
     lists.into_iter().filter_map(Value::as_array).flatten()
 }
 
-/// Returns a pod's effective requests or limits. `part` is `"requests"` or `"limits"`. Each resource is summed over the
-/// regular containers. If a single init container needs more than that sum, its amount is used instead.
-pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmounts {
+/// Returns a pod's effective requests or limits. `requests_or_limits` is `"requests"` or `"limits"`. Each resource is
+/// summed over the regular containers. If a single init container needs more than that sum, its amount is used instead.
+pub(crate) fn effective_pod_resources(spec: &Value, requests_or_limits: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();
-        containers.map(move |container| parse_resource_list(&container["resources"][part]))
+        containers.map(move |container| parse_resource_list(&container["resources"][requests_or_limits]))
     };
     let mut total = ResourceAmounts::new();
     for (name, amount) in of("containers").flatten() {
@@ -43,14 +43,14 @@ pub(crate) fn effective_pod_resources(spec: &Value, part: &str) -> ResourceAmoun
 }
 
 /// Returns the quota usage of one object, including its object count.
-pub(super) fn object_quota_usage(r: &Resource, object: &Value) -> ResourceAmounts {
-    let mut used = (r.rules.uses)(object);
-    used.insert(format!("count/{r}"), ParsedQuantity::from_count(1));
+pub(super) fn object_quota_usage(resource: &Resource, object: &Value) -> ResourceAmounts {
+    let mut used = (resource.rules.uses)(object);
+    used.insert(format!("count/{resource}"), ParsedQuantity::from_count(1));
     used
 }
 
-pub(crate) fn single_object_quota_usage(name: &str) -> ResourceAmounts {
-    ResourceAmounts::from([(name.to_owned(), ParsedQuantity::from_count(1))])
+pub(crate) fn single_object_quota_usage(quota_key: &str) -> ResourceAmounts {
+    ResourceAmounts::from([(quota_key.to_owned(), ParsedQuantity::from_count(1))])
 }
 
 #[must_use]

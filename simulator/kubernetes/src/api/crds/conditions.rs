@@ -52,9 +52,9 @@ pub(crate) fn stored_versions(definition: &Value) -> Value {
     stored.into()
 }
 
-pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3], now: Timestamp) {
-    let [status, reason, message] = state;
-    let new = json!({"type": kind, "status": status, "reason": reason, "message": message});
+pub(super) fn set_condition(definition: &mut Value, condition_type: &str, status_reason_message: [&str; 3], now: Timestamp) {
+    let [status, reason, message] = status_reason_message;
+    let new = json!({"type": condition_type, "status": status, "reason": reason, "message": message});
     let conditions = &mut definition["status"]["conditions"];
     if !conditions.is_array() {
         *conditions = json!([]);
@@ -68,7 +68,7 @@ pub(super) fn set_condition(definition: &mut Value, kind: &str, state: [&str; 3]
 /// Returns the updated CRD, or `None` if its status is unchanged.
 pub(super) fn reconcile_accepted_names<'a>(
     definition: &Value,
-    group: impl Iterator<Item = &'a Value>,
+    crds_in_group: impl Iterator<Item = &'a Value>,
     now: Timestamp,
 ) -> Option<Value> {
     let desired = &definition["spec"]["names"];
@@ -76,7 +76,7 @@ pub(super) fn reconcile_accepted_names<'a>(
     if desired == current {
         return None;
     }
-    let taken = AcceptedCrdNames::from_group(group);
+    let taken = AcceptedCrdNames::from_group(crds_in_group);
     let (accepted, conflict) = taken.accept_names(desired, current);
     let mut updated = definition.clone();
     updated["status"]["acceptedNames"] = accepted;
@@ -103,9 +103,9 @@ struct AcceptedCrdNames {
 }
 
 impl AcceptedCrdNames {
-    fn from_group<'a>(group: impl Iterator<Item = &'a Value>) -> Self {
+    fn from_group<'a>(crds_in_group: impl Iterator<Item = &'a Value>) -> Self {
         let mut taken = Self::default();
-        for definition in group {
+        for definition in crds_in_group {
             let names = &definition["status"]["acceptedNames"];
             let short = names["shortNames"].as_array().into_iter().flatten();
             let resources = [&names["plural"], &names["singular"]].into_iter();

@@ -124,8 +124,8 @@ impl ApiServer {
         }
     }
 
-    fn delete_custom_resources(&mut self, writer: &WriteContext, definition: &str) {
-        let kind = self.registry.custom_kind(definition);
+    fn delete_custom_resources(&mut self, writer: &WriteContext, crd_name: &str) {
+        let kind = self.registry.custom_kind(crd_name);
         let Some(kind) = kind.and_then(CustomKind::storage_version) else { return };
         let r = Arc::clone(&kind.resource);
         for object in self.list(&r, None) {

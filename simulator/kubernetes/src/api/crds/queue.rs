@@ -34,8 +34,8 @@ impl CrdQueue {
         self.publish_next_due_time();
     }
 
-    pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, until: Timestamp) {
-        self.tasks.insert(name.to_owned(), QueuedCrd { due, deadline: Some(until) });
+    pub(super) fn requeue_cleanup(&mut self, name: &str, due: Timestamp, deadline: Timestamp) {
+        self.tasks.insert(name.to_owned(), QueuedCrd { due, deadline: Some(deadline) });
         self.publish_next_due_time();
     }
 

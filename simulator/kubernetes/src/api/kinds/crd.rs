@@ -85,7 +85,7 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
 }
 
 /// Checks that a CRD's names are RFC 1035 labels, because they appear in URL paths. Kind names may have capitals.
-fn check_crd_names(given: &Value, causes: &mut Vec<StatusCause>) {
+fn check_crd_names(crd_names: &Value, causes: &mut Vec<StatusCause>) {
     let mut check = |at: String, name: &Value, cased: bool| {
         let name = name.as_str().unwrap_or_default();
         let plain = if cased { name.to_lowercase() } else { name.to_owned() };
@@ -95,11 +95,11 @@ fn check_crd_names(given: &Value, causes: &mut Vec<StatusCause>) {
         let why = error.map(|why| format!("{hint}{why}"));
         causes.extend(why.map(|why| StatusCause::invalid_string_value(at, name, why)));
     };
-    check("plural".to_owned(), &given["plural"], false);
-    check("singular".to_owned(), &given["singular"], false);
-    check("kind".to_owned(), &given["kind"], true);
-    check("listKind".to_owned(), &given["listKind"], true);
-    for (index, name) in array_items(&given["shortNames"]).enumerate() {
+    check("plural".to_owned(), &crd_names["plural"], false);
+    check("singular".to_owned(), &crd_names["singular"], false);
+    check("kind".to_owned(), &crd_names["kind"], true);
+    check("listKind".to_owned(), &crd_names["listKind"], true);
+    for (index, name) in array_items(&crd_names["shortNames"]).enumerate() {
         check(format!("shortNames[{index}]"), name, false);
     }
 }
@@ -136,7 +136,7 @@ fn check_versions(spec: &Value, causes: &mut Vec<StatusCause>) {
     }
 }
 
-fn schema_error_to_cause(inside: &str, error: &SchemaError) -> StatusCause {
+fn schema_error_to_cause(schema_path: &str, error: &SchemaError) -> StatusCause {
     match error {
         SchemaError::Invalid { path, problem } => {
             let reason = match problem.split(':').next() {
@@ -145,11 +145,11 @@ fn schema_error_to_cause(inside: &str, error: &SchemaError) -> StatusCause {
                 Some("Unsupported value") => "FieldValueNotSupported",
                 _ => "FieldValueInvalid",
             };
-            StatusCause::new(reason, format!("{inside}{path}"), problem.as_str())
+            StatusCause::new(reason, format!("{schema_path}{path}"), problem.as_str())
         }
         SchemaError::NotModelled { path, what } => {
             let message = format!("not modelled: {what}");
-            StatusCause::new("FieldValueInvalid", format!("{inside}{path}"), message)
+            StatusCause::new("FieldValueInvalid", format!("{schema_path}{path}"), message)
         }
     }
 }

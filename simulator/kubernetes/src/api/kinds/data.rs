@@ -29,11 +29,11 @@ pub(crate) fn decode_base64(value: &Value) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-pub(super) fn check_data_keys(object: &Value, list: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_data_keys(object: &Value, field_name: &str, causes: &mut Vec<StatusCause>) {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    for (key, _) in object[list].as_object().into_iter().flatten() {
+    for (key, _) in object[field_name].as_object().into_iter().flatten() {
         let mut reject = |why: &str| {
-            causes.push(StatusCause::invalid_string_value(format!("{list}[{key}]"), key, why));
+            causes.push(StatusCause::invalid_string_value(format!("{field_name}[{key}]"), key, why));
         };
         if key.len() > 253 {
             reject("must be no more than 253 characters");
@@ -62,10 +62,10 @@ pub(super) fn base64_decoded_size(entries: &Value) -> usize {
     string_values(entries).filter(|text| !text.is_empty()).map(size).sum()
 }
 
-pub(super) fn check_total_data_size(size: usize, at: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_total_data_size(size: usize, field_path: &str, causes: &mut Vec<StatusCause>) {
     if size > MAX_DATA_BYTES {
         let message = format!("Too long: may not be more than {MAX_DATA_BYTES} bytes");
-        causes.push(StatusCause::new("FieldValueTooLong", at, message));
+        causes.push(StatusCause::new("FieldValueTooLong", field_path, message));
     }
 }
 

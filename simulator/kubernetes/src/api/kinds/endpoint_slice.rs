@@ -39,11 +39,11 @@ fn table_cells(now: Timestamp, slice: &Value) -> Vec<Value> {
     ]
 }
 
-/// Formats a list for a table cell, as in `a,b,c + 2 more...`. Returns `absent` if the list is empty.
-pub(super) fn join_truncated(all: &[String], absent: &str) -> String {
-    match all.len() {
-        0 => absent.to_owned(),
-        1..=3 => all.join(","),
-        more => format!("{} + {} more...", all[..3].join(","), more - 3),
+/// Formats a list for a table cell, as in `a,b,c + 2 more...`. Returns `placeholder` if the list is empty.
+pub(super) fn join_truncated(items: &[String], placeholder: &str) -> String {
+    match items.len() {
+        0 => placeholder.to_owned(),
+        1..=3 => items.join(","),
+        more => format!("{} + {} more...", items[..3].join(","), more - 3),
     }
 }

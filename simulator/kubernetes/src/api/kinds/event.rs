@@ -118,34 +118,34 @@ fn rename_fields(object: &mut Value, names: [(&str, &str); 7]) {
     }
 }
 
-/// Copies each field of `shown` that `event` lacks into `event`.
+/// Copies each field of `defaults` that `event` lacks into `event`.
 ///
 /// This imitates a real API server, which serializes some fields even when they are empty.
-fn add_missing_fields(event: &mut Value, shown: &Value) {
+fn add_missing_fields(event: &mut Value, defaults: &Value) {
     let event = ensure_object(event);
-    for (name, value) in shown.as_object().into_iter().flatten() {
+    for (name, value) in defaults.as_object().into_iter().flatten() {
         event.entry(name).or_insert_with(|| value.clone());
     }
 }
 
-fn validate(event: &Value, core: bool) -> Vec<StatusCause> {
-    let (about, at) = if core {
+fn validate(event: &Value, is_core_group: bool) -> Vec<StatusCause> {
+    let (about, at) = if is_core_group {
         (&event["involvedObject"], "involvedObject.namespace")
     } else {
         (&event["regarding"], "regarding.namespace")
     };
     let mut causes = Vec::new();
-    if !core && event["eventTime"].is_null() {
+    if !is_core_group && event["eventTime"].is_null() {
         return vec![StatusCause::required("eventTime", "")];
     }
     let (own, theirs) = (event.namespace(), about["namespace"].as_str().unwrap_or_default());
-    let fits = if theirs.is_empty() { own == "default" || core } else { own == theirs };
+    let fits = if theirs.is_empty() { own == "default" || is_core_group } else { own == theirs };
     if !fits {
         let why = "does not match event.namespace";
         causes.push(StatusCause::invalid_string_value(at, theirs, why));
     }
-    if !core || !event["eventTime"].is_null() {
-        let controller = if core { "reportingComponent" } else { "reportingController" };
+    if !is_core_group || !event["eventTime"].is_null() {
+        let controller = if is_core_group { "reportingComponent" } else { "reportingController" };
         let required = [
             (&event[controller], "reportingController"),
             (&event["reportingInstance"], "reportingInstance"),

@@ -15,38 +15,38 @@ const INVALID_LABEL_VALUE_MESSAGE: &str = "a valid label must be an empty string
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "foregroundDeletion", "orphan"];
 const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 
-pub(super) fn validate(r: &Resource, object: &Value) -> Vec<StatusCause> {
+pub(super) fn validate(resource: &Resource, object: &Value) -> Vec<StatusCause> {
     let meta = &object["metadata"];
     let mut causes = Vec::new();
     check_labels(&meta["labels"], "metadata.labels", &mut causes);
     check_annotations(&meta["annotations"], "metadata.annotations", &mut causes);
     check_owner_references(meta, &mut causes);
-    check_finalizers(r, object, &mut causes);
+    check_finalizers(resource, object, &mut causes);
     causes
 }
 
-pub(super) fn check_labels(labels: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_labels(labels: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     for (key, value) in labels.as_object().into_iter().flatten() {
-        check_qualified_name(key, at, causes);
+        check_qualified_name(key, field_path, causes);
         let value = value.as_str().unwrap_or_default();
         if value.len() > 63 {
             let why = "must be no more than 63 characters";
-            causes.push(StatusCause::invalid_string_value(at, value, why));
+            causes.push(StatusCause::invalid_string_value(field_path, value, why));
         } else if !value.is_empty() && !is_valid_qualified_name_part(value) {
-            causes.push(StatusCause::invalid_string_value(at, value, INVALID_LABEL_VALUE_MESSAGE));
+            causes.push(StatusCause::invalid_string_value(field_path, value, INVALID_LABEL_VALUE_MESSAGE));
         }
     }
 }
 
-pub(super) fn check_annotations(annotations: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_annotations(annotations: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     let mut size = 0;
     for (key, value) in annotations.as_object().into_iter().flatten() {
-        check_qualified_name(&key.to_lowercase(), at, causes);
+        check_qualified_name(&key.to_lowercase(), field_path, causes);
         size += key.len() + value.as_str().map_or(0, str::len);
     }
     if size > MAX_ANNOTATION_BYTES {
         let message = format!("Too long: may not be more than {MAX_ANNOTATION_BYTES} bytes");
-        causes.push(StatusCause::new("FieldValueTooLong", at, message));
+        causes.push(StatusCause::new("FieldValueTooLong", field_path, message));
     }
 }
 
@@ -99,12 +99,12 @@ fn format_owner_reference(owner: &Value) -> String {
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 
-fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>) {
+fn check_finalizers(resource: &Resource, object: &Value, causes: &mut Vec<StatusCause>) {
     let finalizers = object.finalizers();
     for (index, finalizer) in finalizers.iter().enumerate() {
         check_qualified_name(finalizer, "metadata.finalizers", causes);
         // Only the core group rejects unqualified finalizer names.
-        let strict = r.group.is_empty();
+        let strict = resource.group.is_empty();
         if strict && !finalizer.contains('/') && !STANDARD_FINALIZERS.contains(finalizer) {
             let why = "name is neither a standard finalizer name nor is it fully qualified";
             let at = format!("metadata.finalizers[{index}]");
@@ -119,9 +119,9 @@ fn check_finalizers(r: &Resource, object: &Value, causes: &mut Vec<StatusCause>)
 }
 
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
-fn check_qualified_name(key: &str, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_qualified_name(key: &str, field_path: &str, causes: &mut Vec<StatusCause>) {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(left, name)| (Some(left), name));
-    let mut reject = |why: String| causes.push(StatusCause::invalid_string_value(at, key, why));
+    let mut reject = |why: String| causes.push(StatusCause::invalid_string_value(field_path, key, why));
     if prefix == Some("") {
         reject("prefix part must be non-empty".to_owned());
     } else if let Some(why) = prefix.and_then(names::check_dns_subdomain) {

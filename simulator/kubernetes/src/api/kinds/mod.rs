@@ -96,18 +96,18 @@ built_ins! {
 }
 
 /// Resets a new object's status and sets the fields that only the server may set.
-pub(super) fn prepare_for_create(r: &Resource, object: &mut Value) {
-    if r.status {
+pub(super) fn prepare_for_create(resource: &Resource, object: &mut Value) {
+    if resource.status {
         ensure_object(object).remove("status");
     }
-    (r.rules.prepare_create)(object);
+    (resource.rules.prepare_create)(object);
 }
 
 /// Resets the fields that an update may not change to their values in the stored object `live`.
 ///
 /// The fields depend on `subresource`. For example, a write to `status` cannot change `spec`.
 pub(super) fn prepare_for_update(
-    r: &Resource,
+    resource: &Resource,
     subresource: &str,
     object: &mut Value,
     live: &Value,
@@ -118,12 +118,12 @@ pub(super) fn prepare_for_update(
     let fields = ensure_object(object);
     match subresource {
         "" => {
-            if r.status {
+            if resource.status {
                 keep(fields, "status");
             }
-            (r.rules.prepare_update)(object, live);
+            (resource.rules.prepare_update)(object, live);
         }
-        "status" if r.status => {
+        "status" if resource.status => {
             let names = fields.keys().chain(live.as_object().into_iter().flat_map(Map::keys));
             let fixed = names.filter(|name| !matches!(name.as_str(), "metadata" | "status"));
             for name in fixed.cloned().collect::<Vec<_>>() {
@@ -137,15 +137,15 @@ pub(super) fn prepare_for_update(
     Ok(())
 }
 
-pub(super) fn validate_object(r: &Resource, object: &Value) -> Vec<StatusCause> {
-    [metadata_validation::validate(r, object), (r.rules.validate)(object)].concat()
+pub(super) fn validate_object(resource: &Resource, object: &Value) -> Vec<StatusCause> {
+    [metadata_validation::validate(resource, object), (resource.rules.validate)(object)].concat()
 }
 
 /// Whether the update changes fields that increment `metadata.generation`.
-pub(super) fn should_increment_generation(r: &Resource, object: &Value, live: &Value) -> bool {
+pub(super) fn should_increment_generation(resource: &Resource, object: &Value, live: &Value) -> bool {
     let counted = |name: &str| match name {
         "apiVersion" | "kind" | "metadata" => false,
-        "status" => !r.status,
+        "status" => !resource.status,
         _ => true,
     };
     let fields = |object| {
@@ -176,19 +176,19 @@ fn object_field_mut<'a>(fields: &'a mut JsonFields, name: &str) -> Option<&'a mu
 
 fn check_value_is_one_of(
     value: &Value,
-    at: &str,
+    field_path: &str,
     supported: &[&str],
     causes: &mut Vec<StatusCause>,
 ) {
     let value = value.as_str().unwrap_or_default();
     if !supported.contains(&value) {
-        causes.push(StatusCause::unsupported(at, value, supported));
+        causes.push(StatusCause::unsupported(field_path, value, supported));
     }
 }
 
-fn check_not_negative(value: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_not_negative(value: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     if let Some(value) = value.as_i64().filter(|value| *value < 0) {
-        causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
+        causes.push(StatusCause::invalid(field_path, value, "must be greater than or equal to 0"));
     }
 }
 

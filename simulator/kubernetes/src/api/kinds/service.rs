@@ -244,17 +244,17 @@ fn validate(service: &Value) -> Vec<StatusCause> {
     causes
 }
 
-fn check_port(port: &Value, at: &str, named: bool, causes: &mut Vec<StatusCause>) {
+fn check_port(port: &Value, field_path: &str, requires_name: bool, causes: &mut Vec<StatusCause>) {
     let name = port["name"].as_str().unwrap_or_default();
-    if name.is_empty() && named {
-        causes.push(StatusCause::required(format!("{at}.name"), ""));
+    if name.is_empty() && requires_name {
+        causes.push(StatusCause::required(format!("{field_path}.name"), ""));
     } else if let Some(why) = names::check_dns_label(name).filter(|_| !name.is_empty()) {
-        causes.push(StatusCause::invalid_string_value(format!("{at}.name"), name, why));
+        causes.push(StatusCause::invalid_string_value(format!("{field_path}.name"), name, why));
     }
     for field in ["port", "targetPort"] {
         let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
         if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
-            causes.push(StatusCause::invalid(format!("{at}.{field}"), number, PORT_RANGE_MESSAGE));
+            causes.push(StatusCause::invalid(format!("{field_path}.{field}"), number, PORT_RANGE_MESSAGE));
         }
     }
 }

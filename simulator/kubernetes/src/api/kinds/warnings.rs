@@ -44,43 +44,43 @@ pub(super) fn stateful_set_warnings(set: &Value) -> Vec<String> {
     warnings
 }
 
-pub(super) fn claim_warnings(spec: &Value, at: &str) -> Vec<String> {
+pub(super) fn claim_warnings(spec: &Value, field_path: &str) -> Vec<String> {
     let warning = |part: &str| {
-        let at = format!("{at}.resources.{part}[storage]");
-        fractional_bytes_warning(&spec["resources"][part]["storage"], &at)
+        let field_path = format!("{field_path}.resources.{part}[storage]");
+        fractional_bytes_warning(&spec["resources"][part]["storage"], &field_path)
     };
     ["requests", "limits"].into_iter().filter_map(warning).collect()
 }
 
-fn fractional_bytes_warning(amount: &Value, at: &str) -> Option<String> {
+fn fractional_bytes_warning(amount: &Value, field_path: &str) -> Option<String> {
     let text = amount.as_str()?;
     let is_fractional = parse_quantity_as_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
     let shown = ParsedQuantity::parse(text)?;
     is_fractional
-        .then(|| format!("{at}: fractional byte value \"{shown}\" is invalid, must be an integer"))
+        .then(|| format!("{field_path}: fractional byte value \"{shown}\" is invalid, must be an integer"))
 }
 
 /// Returns the init containers and then the regular containers, each with its field path.
-fn containers_with_paths<'a>(spec: &'a Value, at: &str) -> Vec<(String, &'a Value)> {
+fn containers_with_paths<'a>(spec: &'a Value, field_path: &str) -> Vec<(String, &'a Value)> {
     let all = ["initContainers", "containers"].into_iter().flat_map(|list| {
         let found = array_items(&spec[list]).enumerate();
-        found.map(move |(index, container)| (format!("{at}.{list}[{index}]"), container))
+        found.map(move |(index, container)| (format!("{field_path}.{list}[{index}]"), container))
     });
     all.collect()
 }
 
-fn pod_spec_warnings(spec: &Value, at: &str) -> Vec<String> {
-    let containers = containers_with_paths(spec, at);
+fn pod_spec_warnings(spec: &Value, field_path: &str) -> Vec<String> {
+    let containers = containers_with_paths(spec, field_path);
     let mut warnings = Vec::new();
-    for (at, container) in &containers {
+    for (field_path, container) in &containers {
         for resource in ["memory", "ephemeral-storage"] {
             for part in ["limits", "requests"] {
-                let at = format!("{at}.resources.{part}[{resource}]");
+                let field_path = format!("{field_path}.resources.{part}[{resource}]");
                 let amount = &container["resources"][part][resource];
-                warnings.extend(fractional_bytes_warning(amount, &at));
+                warnings.extend(fractional_bytes_warning(amount, &field_path));
             }
         }
-        warnings.extend(duplicate_env_warnings(container, at));
+        warnings.extend(duplicate_env_warnings(container, field_path));
     }
     warnings.extend(duplicate_port_warnings(&containers));
     warnings.extend(duplicate_port_name_warnings(&containers));
@@ -89,7 +89,7 @@ fn pod_spec_warnings(spec: &Value, at: &str) -> Vec<String> {
 
 /// Returns a warning for each environment variable that is defined twice. A second definition that builds on the first,
 /// such as `PATH=$(PATH):/bin`, gets no warning.
-fn duplicate_env_warnings(container: &Value, at: &str) -> Vec<String> {
+fn duplicate_env_warnings(container: &Value, field_path: &str) -> Vec<String> {
     let mut known = Vec::new();
     let mut warnings = Vec::new();
     for (index, variable) in array_items(&container["env"]).enumerate() {
@@ -103,7 +103,8 @@ fn duplicate_env_warnings(container: &Value, at: &str) -> Vec<String> {
         let builds_on = value != before && value.contains(&before);
         if !builds_on || variable.get("valueFrom").is_some() {
             warnings.push(format!(
-                "{at}.env[{index}]: hides previous definition of {name:?}, which may be dropped when using apply"
+                "{field_path}.env[{index}]: hides previous definition of {name:?}, \
+                 which may be dropped when using apply"
             ));
         }
     }

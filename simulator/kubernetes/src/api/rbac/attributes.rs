@@ -118,15 +118,15 @@ impl ResourceAttributes {
     }
 }
 
-fn resource_verb(method: &Method, is_named: bool, query: &Query) -> &'static str {
+fn resource_verb(method: &Method, has_object_name: bool, query: &Query) -> &'static str {
     match *method {
-        Method::GET | Method::HEAD if is_named => "get",
+        Method::GET | Method::HEAD if has_object_name => "get",
         Method::GET | Method::HEAD if query.is_flag_true("watch") => "watch",
         Method::GET | Method::HEAD => "list",
         Method::POST => "create",
         Method::PUT => "update",
         Method::PATCH => "patch",
-        Method::DELETE if is_named => "delete",
+        Method::DELETE if has_object_name => "delete",
         Method::DELETE => "deletecollection",
         _ => "",
     }

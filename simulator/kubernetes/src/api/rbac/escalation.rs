@@ -21,20 +21,20 @@ impl ApiServer {
     pub(crate) fn check_no_escalation(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: &Value,
         live: Option<&Value>,
     ) -> ApiResult {
         let Some(user) = writer.user.filter(|user| !user.is_privileged()) else { return Ok(()) };
-        if r.group != ROLES.group
+        if resource.group != ROLES.group
             || live.is_some_and(|live| differs_only_in_gc_metadata(object, live))
         {
             return Ok(());
         }
-        let why = if matches!(&*r.kind, "Role" | "ClusterRole") {
+        let why = if matches!(&*resource.kind, "Role" | "ClusterRole") {
             // The URL of a `POST` has no name for `resourceNames` to match.
             let name = if live.is_some() || writer.patches { object.name() } else { "" };
-            if self.has_permission(user, "escalate", r, object.namespace(), name) {
+            if self.has_permission(user, "escalate", resource, object.namespace(), name) {
                 return Ok(());
             }
             self.describe_role_escalation(user, object, live)
@@ -45,11 +45,11 @@ impl ApiServer {
                 return Ok(());
             }
             // A real server names the binding's resource here, not the role's.
-            let rules = self.referenced_rules(object).ok_or_else(|| ApiError::not_found(r, name));
+            let rules = self.referenced_rules(object).ok_or_else(|| ApiError::not_found(resource, name));
             self.describe_escalation(user, object.namespace(), &rules?)
         };
         why.map_or(Ok(()), |why| {
-            Err(self.record_denial(ApiError::forbidden(r, object.name(), why)))
+            Err(self.record_denial(ApiError::forbidden(resource, object.name(), why)))
         })
     }
 
@@ -57,14 +57,14 @@ impl ApiServer {
         &self,
         user: &User,
         verb: &str,
-        r: &Resource,
+        resource: &Resource,
         namespace: &str,
         name: &str,
     ) -> bool {
         let request = RequestAttributes::Resource(ResourceAttributes {
             verb: verb.to_owned(),
-            group: r.group.to_string(),
-            resource: r.plural.to_string(),
+            group: resource.group.to_string(),
+            resource: resource.plural.to_string(),
             subresource: String::new(),
             namespace: namespace.to_owned(),
             name: name.to_owned(),

@@ -108,13 +108,13 @@ impl ApiServer {
     /// Kubernetes defaults.
     fn rbac_objects<'a>(
         &'a self,
-        r: &'a Resource,
+        resource: &'a Resource,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a Value> {
-        let stored = self.store.list(&r.id, Some(namespace)).map(|object| &**object);
+        let stored = self.store.list(&resource.id, Some(namespace)).map(|object| &**object);
         let unstored = self.rbac.unstored.iter().map(|object| &**object);
         let others = unstored.chain(default_rbac_objects());
-        stored.chain(others.filter(move |it| it["kind"] == *r.kind && it.namespace() == namespace))
+        stored.chain(others.filter(move |it| it["kind"] == *resource.kind && it.namespace() == namespace))
     }
 }
 

@@ -9,24 +9,24 @@ use serde_json::Value;
 
 use crate::api::Resource;
 
-pub(crate) fn to_served_version(r: &Resource, stored: &Arc<Value>) -> Arc<Value> {
-    let version = r.api_version();
+pub(crate) fn to_served_version(resource: &Resource, stored: &Arc<Value>) -> Arc<Value> {
+    let version = resource.api_version();
     if stored["apiVersion"] == *version {
         return Arc::clone(stored);
     }
     let mut shown = (**stored).clone();
-    if let Some(view) = &r.rules.view {
+    if let Some(view) = &resource.rules.view {
         (view.outward)(&mut shown);
     }
     shown["apiVersion"] = version.into();
     Arc::new(shown)
 }
 
-pub(crate) fn to_storage_version(r: &Resource, storage_version: &str, mut object: Value) -> Value {
+pub(crate) fn to_storage_version(resource: &Resource, storage_version: &str, mut object: Value) -> Value {
     if object["apiVersion"] == *storage_version {
         return object;
     }
-    if let Some(view) = &r.rules.view {
+    if let Some(view) = &resource.rules.view {
         (view.inward)(&mut object);
     }
     object["apiVersion"] = storage_version.into();

@@ -34,24 +34,24 @@ impl ApiServer {
         &mut self,
         now: Timestamp,
         actor: &str,
-        r: &Resource,
+        resource: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.create_object(&WriteContext::new(now, actor), r, object).map(|written| written.object)
+        self.create_object(&WriteContext::new(now, actor), resource, object).map(|written| written.object)
     }
 
     pub(crate) fn create_object(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
-        check_type_meta(r, &mut object)?;
-        let mut warnings = self.decode_request_object(writer, r, &mut object)?;
+        check_type_meta(resource, &mut object)?;
+        let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
-        let result = self.create_decoded_object(writer, r, object);
+        let result = self.create_decoded_object(writer, resource, object);
         if let Ok(object) = &result {
-            warnings.extend((r.rules.warn)(object));
+            warnings.extend((resource.rules.warn)(object));
         }
         WriteOutcome::from_result(result, warnings)
     }
@@ -59,36 +59,36 @@ impl ApiServer {
     fn create_decoded_object(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         mut object: Value,
     ) -> ApiResult<Arc<Value>> {
         let is_name_generated =
             object.name().is_empty() && !object.text("/metadata/generateName").is_empty();
-        self.assign_generated_name(r, &mut object);
-        (r.rules.default)(&mut object);
+        self.assign_generated_name(resource, &mut object);
+        (resource.rules.default)(&mut object);
         let (namespace, name) = object_key(&object);
-        self.check_namespace(r, &namespace, &name)?;
-        self.check_crd_not_terminating(r, &name)?;
+        self.check_namespace(resource, &namespace, &name)?;
+        self.check_crd_not_terminating(resource, &name)?;
         metadata::metadata_mut(&mut object).remove("deletionTimestamp");
         if !writer.tracked {
-            object = self.update_managed_fields(writer, r, "", None, &object);
+            object = self.update_managed_fields(writer, resource, "", None, &object);
         }
         if is_name_generated {
             // A real server generates the name after mutating admission, whose errors therefore show only the prefix.
             object["metadata"]["name"] = object["metadata"]["generateName"].clone();
         }
-        (r.rules.admit)(self, &mut object)?;
+        (resource.rules.admit)(self, &mut object)?;
         if is_name_generated {
             object["metadata"]["name"] = name.as_str().into();
         }
-        self.check_no_escalation(writer, r, &object, None)?;
+        self.check_no_escalation(writer, resource, &object, None)?;
         let resource_version = object.resource_version().to_owned();
-        self.set_server_metadata(writer.now, r, &mut object);
-        kinds::prepare_for_create(r, &mut object);
-        self.validate_and_allocate(r, &mut object)?;
-        self.run_validating_admission(writer, r, &object, None)?;
-        if let Some(live) = self.store.get(&r.id, &namespace, &name) {
-            let mut error = ApiError::already_exists(r, &name);
+        self.set_server_metadata(writer.now, resource, &mut object);
+        kinds::prepare_for_create(resource, &mut object);
+        self.validate_and_allocate(resource, &mut object)?;
+        self.run_validating_admission(writer, resource, &object, None)?;
+        if let Some(live) = self.store.get(&resource.id, &namespace, &name) {
+            let mut error = ApiError::already_exists(resource, &name);
             if live.is_terminating() {
                 error.message = format!("object is being deleted: {}", error.message);
             }
@@ -98,10 +98,10 @@ impl ApiServer {
             let why = "resourceVersion should not be set on objects to be created";
             return Err(ApiError::new(500, "", why));
         }
-        check_custom_resource_size(writer, r, &object)?;
-        let object = self.store_unless_dry_run(writer, r, object);
+        check_custom_resource_size(writer, resource, &object)?;
+        let object = self.store_unless_dry_run(writer, resource, object);
         // A real controller creates a namespace's `default` ServiceAccount within milliseconds, and pods need it.
-        if r.id == NAMESPACES.id && !writer.dry_run {
+        if resource.id == NAMESPACES.id && !writer.dry_run {
             let account = json!({"metadata": {"namespace": name, "name": "default"}});
             let controller = WriteContext::new(writer.now, "kube-controller-manager");
             self.create_object(&controller, &SERVICE_ACCOUNTS, account)?;
@@ -109,7 +109,7 @@ impl ApiServer {
         Ok(object)
     }
 
-    fn assign_generated_name(&mut self, r: &Resource, object: &mut Value) {
+    fn assign_generated_name(&mut self, resource: &Resource, object: &mut Value) {
         let base = object.text("/metadata/generateName").to_owned();
         let unnamed = object.name().is_empty();
         let namespace = object.namespace().to_owned();
@@ -117,19 +117,19 @@ impl ApiServer {
         if unnamed && !base.is_empty() {
             let mut name = names::generate_name(&base, &mut self.rng);
             for _ in 1..MAX_NAMING_ATTEMPTS {
-                if self.store.get(&r.id, &namespace, &name).is_none() {
+                if self.store.get(&resource.id, &namespace, &name).is_none() {
                     break;
                 }
                 name = names::generate_name(&base, &mut self.rng);
             }
             metadata.insert("name".into(), name.into());
         }
-        if !r.namespaced {
+        if !resource.namespaced {
             metadata.remove("namespace");
         }
     }
 
-    fn set_server_metadata(&mut self, now: Timestamp, r: &Resource, object: &mut Value) {
+    fn set_server_metadata(&mut self, now: Timestamp, resource: &Resource, object: &mut Value) {
         let uid = names::generate_uid(&mut self.rng);
         let metadata = metadata::metadata_mut(object);
         for field in ["deletionGracePeriodSeconds", "selfLink", "resourceVersion"] {
@@ -137,29 +137,29 @@ impl ApiServer {
         }
         metadata.insert("uid".into(), uid.into());
         metadata.insert("creationTimestamp".into(), metadata::format_time(now).into());
-        if r.generation {
+        if resource.generation {
             metadata.insert("generation".into(), 1.into());
         }
     }
 
-    fn validate_and_allocate(&mut self, r: &Resource, object: &mut Value) -> ApiResult<()> {
-        let mut causes = Vec::from_iter(check_name(r, object));
-        causes.extend(kinds::validate_object(r, object));
-        causes.extend(self.validate_custom_resource(r, object, None));
+    fn validate_and_allocate(&mut self, resource: &Resource, object: &mut Value) -> ApiResult<()> {
+        let mut causes = Vec::from_iter(check_name(resource, object));
+        causes.extend(kinds::validate_object(resource, object));
+        causes.extend(self.validate_custom_resource(resource, object, None));
         if causes.is_empty() {
-            causes = (r.rules.allocate)(self, object);
+            causes = (resource.rules.allocate)(self, object);
         }
         if causes.is_empty() {
             return Ok(());
         }
-        Err(ApiError::invalid(r, object.name(), &causes))
+        Err(ApiError::invalid(resource, object.name(), &causes))
     }
 }
 
-fn check_name(r: &Resource, object: &Value) -> Option<StatusCause> {
+fn check_name(resource: &Resource, object: &Value) -> Option<StatusCause> {
     let (at, name) = ("metadata.name", object.name());
     if name.is_empty() {
         return Some(StatusCause::required(at, "name or generateName is required"));
     }
-    (r.rules.check_name)(name).map(|why| StatusCause::invalid_string_value(at, name, why))
+    (resource.rules.check_name)(name).map(|why| StatusCause::invalid_string_value(at, name, why))
 }

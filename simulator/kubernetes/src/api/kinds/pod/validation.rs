@@ -14,29 +14,29 @@ const VALID_PORTS: std::ops::RangeInclusive<i64> = 1..=65535;
 const PROBE_HANDLERS: [&str; 4] = ["exec", "httpGet", "tcpSocket", "grpc"];
 const IMMUTABLE_SPEC_MESSAGE: &str = "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
 
-/// Validates a pod spec. `at` is its field path in error messages.
-pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
+/// Validates a pod spec. Errors name their fields under `field_path`, such as `spec.template.spec`.
+pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
     let mut causes = Vec::new();
-    let volumes = check_volumes(spec, at, &mut causes);
+    let volumes = check_volumes(spec, field_path, &mut causes);
     if array_items(&spec["containers"]).next().is_none() {
-        causes.push(StatusCause::required(format!("{at}.containers"), ""));
+        causes.push(StatusCause::required(format!("{field_path}.containers"), ""));
     }
     let mut seen = BTreeSet::new();
     for list in ["containers", "initContainers"] {
         for (index, container) in array_items(&spec[list]).enumerate() {
-            let at = format!("{at}.{list}[{index}]");
-            check_container(container, &at, &volumes, &mut seen, &mut causes);
+            let field_path = format!("{field_path}.{list}[{index}]");
+            check_container(container, &field_path, &volumes, &mut seen, &mut causes);
         }
     }
     let (policy, policies) = (&spec["restartPolicy"], ["Always", "OnFailure", "Never"]);
-    check_value_is_one_of(policy, &format!("{at}.restartPolicy"), &policies, &mut causes);
+    check_value_is_one_of(policy, &format!("{field_path}.restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
-    check_value_is_one_of(&spec["dnsPolicy"], &format!("{at}.dnsPolicy"), &policies, &mut causes);
+    check_value_is_one_of(&spec["dnsPolicy"], &format!("{field_path}.dnsPolicy"), &policies, &mut causes);
     for field in ["hostname", "subdomain"] {
         if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
             && let Some(why) = names::check_dns_label(name)
         {
-            causes.push(StatusCause::invalid_string_value(format!("{at}.{field}"), name, why));
+            causes.push(StatusCause::invalid_string_value(format!("{field_path}.{field}"), name, why));
         }
     }
     causes
@@ -44,70 +44,70 @@ pub(crate) fn validate(spec: &Value, at: &str) -> Vec<StatusCause> {
 
 fn check_volumes<'a>(
     spec: &'a Value,
-    at: &str,
+    field_path: &str,
     causes: &mut Vec<StatusCause>,
 ) -> BTreeSet<&'a str> {
     let mut known = BTreeSet::new();
     for (index, volume) in array_items(&spec["volumes"]).enumerate() {
-        let at = format!("{at}.volumes[{index}]");
+        let field_path = format!("{field_path}.volumes[{index}]");
         let fields = volume.as_object().into_iter().flatten();
         for (extra, _) in fields.filter(|(field, _)| *field != "name").skip(1) {
-            let at = format!("{at}.{extra}");
-            causes.push(StatusCause::forbidden(at, "may not specify more than 1 volume type"));
+            let field_path = format!("{field_path}.{extra}");
+            causes.push(StatusCause::forbidden(field_path, "may not specify more than 1 volume type"));
         }
         let name = volume["name"].as_str().unwrap_or_default();
-        check_dns_label(name, &format!("{at}.name"), causes);
+        check_dns_label(name, &format!("{field_path}.name"), causes);
         if !known.insert(name) {
-            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
+            causes.push(StatusCause::duplicate(format!("{field_path}.name"), format!("{name:?}")));
         }
     }
     known
 }
 
-fn check_dns_label(name: &str, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_dns_label(name: &str, field_path: &str, causes: &mut Vec<StatusCause>) {
     if name.is_empty() {
-        causes.push(StatusCause::required(at, ""));
+        causes.push(StatusCause::required(field_path, ""));
     } else if let Some(why) = names::check_dns_label(name) {
-        causes.push(StatusCause::invalid_string_value(at, name, why));
+        causes.push(StatusCause::invalid_string_value(field_path, name, why));
     }
 }
 
 fn check_container<'a>(
     container: &'a Value,
-    at: &str,
+    field_path: &str,
     volumes: &BTreeSet<&str>,
-    seen: &mut BTreeSet<&'a str>,
+    seen_names: &mut BTreeSet<&'a str>,
     causes: &mut Vec<StatusCause>,
 ) {
     let name = container["name"].as_str().unwrap_or_default();
-    check_dns_label(name, &format!("{at}.name"), causes);
-    if !name.is_empty() && !seen.insert(name) {
-        causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
+    check_dns_label(name, &format!("{field_path}.name"), causes);
+    if !name.is_empty() && !seen_names.insert(name) {
+        causes.push(StatusCause::duplicate(format!("{field_path}.name"), format!("{name:?}")));
     }
     if container["image"].as_str().is_none_or(str::is_empty) {
-        causes.push(StatusCause::required(format!("{at}.image"), ""));
+        causes.push(StatusCause::required(format!("{field_path}.image"), ""));
     }
-    check_ports(container, at, causes);
-    check_env_vars(container, at, causes);
-    check_mounts(container, at, volumes, causes);
-    check_resources(&container["resources"], at, causes);
+    check_ports(container, field_path, causes);
+    check_env_vars(container, field_path, causes);
+    check_mounts(container, field_path, volumes, causes);
+    check_resources(&container["resources"], field_path, causes);
     let (policy, policies) = (&container["imagePullPolicy"], ["Always", "IfNotPresent", "Never"]);
-    check_value_is_one_of(policy, &format!("{at}.imagePullPolicy"), &policies, causes);
+    check_value_is_one_of(policy, &format!("{field_path}.imagePullPolicy"), &policies, causes);
     for name in ["livenessProbe", "readinessProbe", "startupProbe"] {
         if container[name].is_object() {
-            check_probe(&container[name], &format!("{at}.{name}"), name, causes);
+            check_probe(&container[name], &format!("{field_path}.{name}"), name, causes);
         }
     }
 }
 
 /// Checks that requests and limits are not negative, and that no request exceeds its limit.
-fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_resources(resources: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     let amount = |value: &Value| quantity::parse_quantity_as_nanos(value.as_str()?);
     for kind in ["limits", "requests"] {
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
-            let at = format!("{at}.resources.{kind}[{name}]");
-            causes.push(StatusCause::invalid(at, value, "must be greater than or equal to 0"));
+            let field_path = format!("{field_path}.resources.{kind}[{name}]");
+            causes.push(StatusCause::invalid(field_path, value, "must be greater than or equal to 0"));
         }
     }
     for (name, request) in resources["requests"].as_object().into_iter().flatten() {
@@ -117,79 +117,79 @@ fn check_resources(resources: &Value, at: &str, causes: &mut Vec<StatusCause>) {
         {
             let limit = limit.as_str().unwrap_or_default();
             let why = format!("must be less than or equal to {name} limit of {limit}");
-            causes.push(StatusCause::invalid(format!("{at}.resources.requests"), request, why));
+            causes.push(StatusCause::invalid(format!("{field_path}.resources.requests"), request, why));
         }
     }
 }
 
-fn check_ports(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_ports(container: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     let mut seen = BTreeSet::new();
     for (index, port) in array_items(&container["ports"]).enumerate() {
-        let at = format!("{at}.ports[{index}]");
+        let field_path = format!("{field_path}.ports[{index}]");
         if let Some(name) = port["name"].as_str().filter(|name| !name.is_empty())
             && !seen.insert(name)
         {
-            causes.push(StatusCause::duplicate(format!("{at}.name"), format!("{name:?}")));
+            causes.push(StatusCause::duplicate(format!("{field_path}.name"), format!("{name:?}")));
         }
         let number = port["containerPort"].as_i64().unwrap_or(0);
         if number == 0 {
-            causes.push(StatusCause::required(format!("{at}.containerPort"), ""));
+            causes.push(StatusCause::required(format!("{field_path}.containerPort"), ""));
         } else if !VALID_PORTS.contains(&number) {
             let why = "must be between 1 and 65535, inclusive";
-            causes.push(StatusCause::invalid(format!("{at}.containerPort"), number, why));
+            causes.push(StatusCause::invalid(format!("{field_path}.containerPort"), number, why));
         }
     }
 }
 
-fn check_env_vars(container: &Value, at: &str, causes: &mut Vec<StatusCause>) {
+fn check_env_vars(container: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
     for (index, variable) in array_items(&container["env"]).enumerate() {
-        let at = format!("{at}.env[{index}]");
+        let field_path = format!("{field_path}.env[{index}]");
         let name = variable["name"].as_str().unwrap_or_default();
         let printable = |c: char| (' '..='~').contains(&c) && c != '=';
         if name.is_empty() {
-            causes.push(StatusCause::required(format!("{at}.name"), ""));
+            causes.push(StatusCause::required(format!("{field_path}.name"), ""));
         } else if !name.chars().all(printable) {
             let why = "a valid environment variable name must consist only of printable ASCII characters other than '='";
-            causes.push(StatusCause::invalid_string_value(format!("{at}.name"), name, why));
+            causes.push(StatusCause::invalid_string_value(format!("{field_path}.name"), name, why));
         }
         let valued = variable["value"].as_str().is_some_and(|value| !value.is_empty());
         if valued && variable["valueFrom"].is_object() {
             let why = "may not be specified when `value` is not empty";
-            causes.push(StatusCause::invalid(format!("{at}.valueFrom"), "\"\"", why));
+            causes.push(StatusCause::invalid(format!("{field_path}.valueFrom"), "\"\"", why));
         }
     }
 }
 
 fn check_mounts(
     container: &Value,
-    at: &str,
+    field_path: &str,
     volumes: &BTreeSet<&str>,
     causes: &mut Vec<StatusCause>,
 ) {
     let mut seen = BTreeSet::new();
     for (index, mount) in array_items(&container["volumeMounts"]).enumerate() {
-        let at = format!("{at}.volumeMounts[{index}]");
+        let field_path = format!("{field_path}.volumeMounts[{index}]");
         let name = mount["name"].as_str().unwrap_or_default();
         if name.is_empty() {
-            causes.push(StatusCause::required(format!("{at}.name"), ""));
+            causes.push(StatusCause::required(format!("{field_path}.name"), ""));
         } else if !volumes.contains(name) {
             let message = format!("Not found: {name:?}");
-            causes.push(StatusCause::new("FieldValueNotFound", format!("{at}.name"), message));
+            causes.push(StatusCause::new("FieldValueNotFound", format!("{field_path}.name"), message));
         }
         let path = mount["mountPath"].as_str().unwrap_or_default();
         if path.is_empty() {
-            causes.push(StatusCause::required(format!("{at}.mountPath"), ""));
+            causes.push(StatusCause::required(format!("{field_path}.mountPath"), ""));
         } else if !seen.insert(path) {
             let why = "must be unique";
-            causes.push(StatusCause::invalid_string_value(format!("{at}.mountPath"), path, why));
+            causes.push(StatusCause::invalid_string_value(format!("{field_path}.mountPath"), path, why));
         }
     }
 }
 
-fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause>) {
+fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut Vec<StatusCause>) {
     let handlers = PROBE_HANDLERS.iter().filter(|handler| probe[**handler].is_object()).count();
     if handlers == 0 {
-        causes.push(StatusCause::required(at, "must specify a handler type"));
+        causes.push(StatusCause::required(field_path, "must specify a handler type"));
     }
     let timings = [
         "initialDelaySeconds",
@@ -199,11 +199,11 @@ fn check_probe(probe: &Value, at: &str, name: &str, causes: &mut Vec<StatusCause
         "failureThreshold",
     ];
     for field in timings {
-        check_not_negative(&probe[field], &format!("{at}.{field}"), causes);
+        check_not_negative(&probe[field], &format!("{field_path}.{field}"), causes);
     }
     let successes = probe["successThreshold"].as_i64().unwrap_or(1);
-    if name != "readinessProbe" && successes != 1 {
-        causes.push(StatusCause::invalid(format!("{at}.successThreshold"), successes, "must be 1"));
+    if probe_field != "readinessProbe" && successes != 1 {
+        causes.push(StatusCause::invalid(format!("{field_path}.successThreshold"), successes, "must be 1"));
     }
 }
 
