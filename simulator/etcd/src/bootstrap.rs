@@ -47,8 +47,10 @@ pub(super) fn bootstrap_data_dir(member_id: u64, members: &[PbMember]) -> DataDi
     DataDir { identity, log, synced_commit: commit, ..DataDir::default() }
 }
 
-/// Creates the data directory for a member that joins an existing cluster. The member must contact `peers` to receive
-/// the Raft log, but its own log is empty and lists no members. The peers' URLs are therefore stored outside the log.
+/// Creates the data directory for a member that joins an existing cluster.
+///
+/// The Raft log starts empty. The URLs of `peers` are stored next to it, so that the member knows where to fetch the
+/// log from.
 pub(super) fn new_data_dir_for_join(member_id: u64, cluster: u64, peers: &[PbMember]) -> DataDir {
     let remotes = peers.iter().map(|member| (member.id, member.peer_ur_ls.clone())).collect();
     let identity = Some(DataDirIdentity { member: member_id, cluster });

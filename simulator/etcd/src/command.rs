@@ -50,7 +50,7 @@ pub(super) enum Op {
     /// Simulator only: pads the database with synthetic data up to this many bytes. 0 removes the synthetic data.
     #[prost(int64, tag = "12")]
     Grow(i64),
-    /// Enables a downgrade to this version, or cancels the downgrade if empty.
+    /// Enables a cluster downgrade to this etcd version. An empty string cancels the downgrade.
     #[prost(string, tag = "13")]
     Downgrade(String),
     #[prost(message, tag = "14")]
@@ -74,10 +74,10 @@ impl Op {
                 format!("{verb} alarm {}", alarm.alarm)
             }
             Self::UpdateMember(member) => {
-                format!("update member {:x} to {}", member.id, member.peer_ur_ls.join(","))
+                format!("set the peer URLs of member {:x} to {}", member.id, member.peer_ur_ls.join(","))
             }
             Self::Downgrade(to) if to.is_empty() => "cancel the downgrade".to_owned(),
-            Self::Downgrade(to) => format!("enable the downgrade to {to}"),
+            Self::Downgrade(to) => format!("enable the cluster downgrade to etcd {to}"),
             Self::Auth(change) => return change.describe(),
             Self::Grow(0) => "empty the database".to_owned(),
             Self::Grow(bytes) => format!("grow the database to {} MiB", bytes >> 20),

@@ -50,7 +50,7 @@ pub(super) struct RaftTiming {
     pub(super) pre_vote: bool,
 }
 
-/// A condition on which etcd's Raft library panics.
+/// A fatal Raft error that would make real etcd panic.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum RaftPanic {
     /// The leader's commit index is beyond this member's last entry, so the member has lost entries.
@@ -89,7 +89,8 @@ impl RaftNode {
         consensus
     }
 
-    /// Records that the initial commit index of a newly created Raft log has been written to disk.
+    /// Sets [`Self::written_commit_index`] to the current commit index. Call this on a member's first start, because
+    /// creating the data directory has already written that index to disk.
     pub(super) fn mark_log_created(&mut self) {
         self.written_commit = self.commit_index();
     }
@@ -128,7 +129,7 @@ impl RaftNode {
         }
     }
 
-    /// Whether `message` is a ReadIndex response from a node that is not in this member's configuration.
+    /// Whether `message` is a ReadIndex response whose sender is not a known voter or learner.
     pub(super) fn is_read_index_from_non_member(&self, message: &Message) -> bool {
         message.get_msg_type() == MessageType::MsgReadIndexResp
             && self.node.raft.prs().get(message.from).is_none()
@@ -244,7 +245,7 @@ impl RaftNode {
         syncing.then
     }
 
-    /// Stores `snapshot` in memory and on disk, and discards the entries that it covers except the last `catch_up`.
+    /// Stores `snapshot` and compacts the Raft log, both in memory and on disk. See [`RaftLog::compact`].
     pub(super) fn compact(&mut self, snapshot: &Snapshot, catch_up: u64) {
         self.node.mut_store().compact(snapshot.clone(), catch_up);
         self.dir.update(|dir| dir.log.compact(snapshot.clone(), catch_up));
@@ -289,7 +290,8 @@ impl RaftNode {
         self.node.raft.raft_log.committed
     }
 
-    /// Returns the last commit index written to the log since this process started, or 0 if none has been written.
+    /// Returns the commit index that this process last wrote to the Raft log, or 0 before the first such write. It is
+    /// the value of the metric `etcd_server_proposals_committed_total`.
     pub(super) fn written_commit_index(&self) -> u64 {
         self.written_commit
     }

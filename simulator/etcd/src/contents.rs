@@ -15,7 +15,8 @@ pub struct DataDirSummary {
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
     pub committed: LogEntryId,
-    /// Whether the volume was rolled back to an older snapshot, and its commit index has not caught up since.
+    /// Whether the log is missing committed entries because the volume was restored from an older volume snapshot.
+    /// Becomes `false` once the commit index is back at its value from before the rollback.
     pub is_rolled_back: bool,
 }
 
@@ -29,8 +30,8 @@ pub struct LogEntryId {
 }
 
 impl DataDirSummary {
-    /// Whether this member's cluster has ever had a leader, judging by the committed entries in the Raft log. If
-    /// `false`, the data directory holds only the initial member list or a restored snapshot.
+    /// Whether the Raft log shows that the cluster has ever elected a leader. If `false`, the data directory holds only
+    /// the initial member list or a restored snapshot.
     #[must_use]
     pub fn has_had_leader(&self) -> bool {
         self.committed.term > 1
@@ -38,7 +39,7 @@ impl DataDirSummary {
 }
 
 impl Disk {
-    /// Returns a summary of each usable data directory on the disk.
+    /// Returns a summary of each data directory on the disk. Skips those that are corrupt or have no write-ahead log.
     #[must_use]
     pub fn data_dir_summaries(&self) -> Vec<DataDirSummary> {
         self.map_data_dirs(summarize_data_dir).into_iter().flatten().collect()

@@ -38,7 +38,7 @@ const SYNTHETIC_DATA_SIZE_KEY: &str = "madeUp";
 pub(super) enum DecodeStateError {
     #[error(transparent)]
     Unreadable(#[from] ReadError),
-    #[error("the etcd database has an invalid row in bucket {0}")]
+    #[error("the etcd database has an invalid row in its `{0}` bucket")]
     Row(&'static str),
 }
 
@@ -104,7 +104,8 @@ fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
     rows
 }
 
-/// Decodes a database file. Also returns the revision of its scheduled compaction, which the caller must carry out.
+/// Decodes a database file into `(state, compaction revision)`. The file records the revision up to which a compaction
+/// was requested. The caller must compact the state up to that revision.
 pub(super) fn decode_database(file: &[u8]) -> Result<(ReplicatedStateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");

@@ -55,12 +55,14 @@ pub(super) struct DataDir {
     pub(super) corrupt_database: bool,
     /// Whether the database has silent corruption, which only a hash check detects.
     pub(super) damaged: bool,
-    /// The commit index that the log had before its volume was rolled back; 0 if it never was.
+    /// The commit index just before [`Disk::roll_back_to`] restored an older copy of the disk. 0 if there was no
+    /// rollback.
     pub(super) commit_before_rollback: u64,
 }
 
 impl DataDir {
-    /// Marks the current commit index as synced, after a synced write or a clean shutdown.
+    /// Marks the current commit index as flushed to disk, so that it survives a crash. Call this after an fsync or a
+    /// clean shutdown.
     pub(super) fn mark_synced(&mut self) {
         self.synced_commit = self.log.hard_state().commit;
     }
@@ -90,14 +92,15 @@ impl Disk {
         Self { inner: Arc::new(Mutex::new(content)), folder }
     }
 
-    /// Returns a handle to the same disk for a mount with a `subPath`.
+    /// Returns a handle to this disk whose data directory paths are relative to `folder`. This simulates the `subPath`
+    /// of a Kubernetes volume mount.
     #[must_use]
     pub fn with_sub_path(&self, folder: &str) -> Self {
         Self { inner: Arc::clone(&self.inner), folder: folder.to_owned() }
     }
 
-    /// Deletes everything on the disk. A process that is using the disk keeps running on its in-memory state, but
-    /// cannot write a usable data directory again.
+    /// Deletes everything on the disk. A running member carries on with its in-memory state. Its later writes do not
+    /// recreate the data directory.
     pub fn erase(&self) {
         let mut content = self.inner.lock();
         content.dirs.clear();
@@ -177,8 +180,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns this disk without its simulated bit flips (silent database corruption). If the disk has bit flips, the
-    /// result is a repaired copy. Otherwise the result is another handle to the same disk.
+    /// Returns a copy of this disk in which silent database corruption (simulated bit flips) is repaired. If there is
+    /// nothing to repair, makes no copy and returns another handle to this disk.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {

@@ -26,7 +26,8 @@ use crate::{
 /// The peer URLs in `--initial-cluster`, by member name.
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
-/// Timeout for asking one peer whether this member, which is about to bootstrap, has already been bootstrapped.
+/// The per-peer timeout of etcd's "member has already been bootstrapped" check. Before a member without data bootstraps
+/// a cluster, it asks its peers whether it has run before.
 const BOOTSTRAP_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -139,7 +140,8 @@ async fn member_ids_by_name(
     Ok(ids)
 }
 
-/// Asks each other member for the cluster version. Fails if none reports one, or if it is newer than `version`.
+/// Checks that a member running etcd `version` may join the cluster. Fails if a peer reports a newer cluster version,
+/// or if no peer reports a cluster version.
 async fn check_version_with_peers(
     process: &Process,
     config: &Config,

@@ -119,7 +119,8 @@ impl Membership {
         }
     }
 
-    /// Updates a member's peer URLs. If `drops_learner` is true, a learner also becomes a voter, to mimic an etcd bug.
+    /// Updates a member's peer URLs. `drops_learner` simulates an etcd bug in which this update also turns a learner
+    /// into a voter.
     pub(super) fn update_peer_urls(
         &mut self,
         update: &PbMember,
@@ -145,21 +146,23 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the started voters would still be a quorum with one more voter. Always true if the only voter has
-    /// started.
+    /// Whether the cluster would keep its quorum after adding a voter. Only voters that have started at least once
+    /// count as available, so the new voter does not. As an exception, a sole voter that has started may add a second.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
 
-    /// Whether the started voters would still be a quorum after removing `id`. A voter that has ever run is "started".
+    /// Whether the cluster would keep its quorum after removing voter `id`. Only voters that have started at least once
+    /// count as available.
     pub(super) fn can_remove_voter(&self, id: u64) -> bool {
         let (voters, started) = self.count_voters(Some(id));
         started >= quorum(voters)
     }
 
-    /// Whether the voters that have ever started, plus the promoted learner, would be a quorum of the enlarged cluster.
+    /// Whether the cluster would keep its quorum after promoting a learner. The learner counts as available, as does
+    /// each voter that has started at least once.
     pub(super) fn can_promote_learner(&self) -> bool {
         let (voters, started) = self.count_voters(None);
         started + 1 >= quorum(voters + 1)

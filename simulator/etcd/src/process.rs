@@ -81,8 +81,8 @@ impl ProcessHandle {
         server.with_member_mut(|member, _| member.propose(grow).is_some())
     }
 
-    /// Corrupts the member's database by flipping a bit in data that no client reads. Returns `false`, and changes
-    /// nothing, if the member is not serving clients.
+    /// Simulates silent corruption of the member's database: its hash changes, but clients still read the same data.
+    /// Returns `false`, and changes nothing, if the member is not serving clients.
     #[must_use]
     pub fn flip_database_bit(&self) -> bool {
         self.server()
@@ -135,8 +135,8 @@ struct SharedProcessState {
     /// Current contents of mounted ConfigMap and Secret files, by absolute path.
     files: Mutex<BTreeMap<String, Vec<u8>>>,
     first_files: BTreeMap<String, Vec<u8>>,
-    /// The member's server. Unset until the member starts serving clients. The reference is weak because a handle to
-    /// the process can outlive the simulated host, and killing the host must still drop the server.
+    /// The member's server, set once the member serves clients. The reference is weak so that a [`ProcessHandle`] does
+    /// not keep the server alive after its host is killed.
     server: OnceLock<Weak<Server>>,
 }
 
@@ -252,7 +252,7 @@ impl Process {
         self.shared.print(line.into());
     }
 
-    /// Exits with etcd's "invalid downgrade" error, because the cluster version is newer than this member's.
+    /// Exits with etcd's "invalid downgrade" error, which means that `version` is older than `determined`.
     pub(super) fn exit_with_downgrade_error(&self, version: Version, determined: Version) {
         let (own, determined) = (version.to_string(), determined.to_string());
         let (determined, _) = determined.rsplit_once('.').unwrap_or_default();
@@ -322,7 +322,8 @@ impl Process {
         self.net.bind(self.host, port).await
     }
 
-    /// Whether the simulation has declared a period without faults. An open connection then means a live peer.
+    /// Whether the simulation is in a period in which it injects no faults. Members then need no heartbeats: an open
+    /// connection is enough to show that a peer is alive.
     pub(super) fn is_network_fault_free(&self) -> bool {
         self.net.is_at_rest()
     }

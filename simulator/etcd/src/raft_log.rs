@@ -58,9 +58,10 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Stores `snapshot` and discards the log entries that it covers. The last `catch_up` covered entries are kept for
-    /// slow followers, except that entry 1 is always discarded (as in `compactRaftLog` in etcd's `server.go`).
+    /// Stores `snapshot` and discards the log entries up to its index. Keeps the last `catch_up` of those entries, so
+    /// that slow followers can catch up without a snapshot.
     pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
+        // Entry 1 is always discarded, as in `compactRaftLog` in etcd's `server.go`.
         let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
         self.snapshot = snapshot;
         let drop = first_kept.saturating_sub(self.compacted.0 + 1);

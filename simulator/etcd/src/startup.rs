@@ -37,7 +37,7 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 enum StartupError {
-    /// Any other startup error. The member logs this message as fatal and exits with code 1.
+    /// A general startup error, with its message. The member logs the message as fatal and exits with code 1.
     Refused(String),
     /// The cluster version is newer than this member's etcd release, so the member exits with the error "invalid
     /// downgrade". The value is the cluster version.

@@ -18,7 +18,7 @@ use etcd_client::proto::{
 pub use failure::AuthFailure;
 use ranges::covers_range;
 
-/// The name of the user and the role that have all permissions.
+/// The name of etcd's superuser, and also of the role that grants all permissions.
 const ROOT_USER_AND_ROLE_NAME: &str = "root";
 
 /// The value of `READ` in etcd's `authpb.Permission.Type`. `WRITE` is 1, and higher values grant both.
@@ -95,12 +95,12 @@ impl AuthChange {
             AuthOp::Enable(false) => "disable authentication".to_owned(),
             AuthOp::UserAdd(add) => format!("add user {}", add.name),
             AuthOp::UserDelete(delete) => format!("delete user {}", delete.name),
-            AuthOp::UserGrant(it) => format!("grant user {} the role {}", it.user, it.role),
-            AuthOp::UserRevoke(it) => format!("revoke role {} of user {}", it.role, it.name),
+            AuthOp::UserGrant(it) => format!("grant role `{}` to user `{}`", it.role, it.user),
+            AuthOp::UserRevoke(it) => format!("revoke role `{}` from user `{}`", it.role, it.name),
             AuthOp::RoleAdd(add) => format!("add role {}", add.name),
             AuthOp::RoleDelete(delete) => format!("delete role {}", delete.role),
-            AuthOp::RoleGrant(grant) => format!("grant role {} a permission", grant.name),
-            AuthOp::RoleRevoke(revoke) => format!("revoke a permission of role {}", revoke.role),
+            AuthOp::RoleGrant(grant) => format!("grant a permission to role `{}`", grant.name),
+            AuthOp::RoleRevoke(revoke) => format!("revoke a permission from role `{}`", revoke.role),
             AuthOp::UserPassword(_) | AuthOp::Login(_) => return None,
         })
     }

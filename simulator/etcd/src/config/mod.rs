@@ -70,10 +70,11 @@ pub(super) struct Config {
     pub(super) is_compact_hash_check_on: bool,
     /// `--compact-hash-check-time`: how often the leader checks for a new compaction and compares the members' hashes.
     pub(super) compact_hash_check_interval: Duration,
-    /// `--corrupt-check-time`: how often the leader compares its current hash with its peers.
+    /// `--corrupt-check-time`: how often the leader compares the members' key-value hashes to detect corruption.
     pub(super) corrupt_check_interval: Option<Duration>,
     retention: String,
-    /// Whether an auto-compaction mode is set, explicitly or by default.
+    /// Whether `--auto-compaction-mode` has a value, either given or by default. Without one, etcd rejects a retention
+    /// that is not an integer, such as `1h`.
     has_compaction_mode: bool,
     /// `--max-request-bytes`: the maximum size of a request.
     pub(super) max_request_bytes: usize,
@@ -334,7 +335,8 @@ impl FlagValues {
         interval.filter(|interval| !interval.is_zero())
     }
 
-    /// Returns `--quota-backend-bytes`. 0 means the default, and a negative value means unlimited.
+    /// Returns the storage quota from `--quota-backend-bytes`. If the flag is unset or 0, returns the default quota. If
+    /// the flag is negative, returns `i64::MAX` (unlimited).
     fn quota_bytes(&self) -> i64 {
         match self.values.get("quota-backend-bytes").and_then(|value| value.parse::<i64>().ok()) {
             None | Some(0) => DEFAULT_QUOTA_BYTES,

@@ -9,7 +9,7 @@ use super::{ConfigError, FlagValues};
 /// The paths of the files for TLS between members.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerTls {
-    /// The files for incoming peer connections.
+    /// The paths of the certificate, key and CA for incoming peer connections.
     pub(crate) server: ServerTls,
     /// The certificate and key for outgoing peer connections.
     pub(crate) client: (String, String),
@@ -48,8 +48,8 @@ impl FlagValues {
     }
 }
 
-/// Converts the configuration file's section `{port}-transport-security` to the equivalent command-line flags. If
-/// `port` is `"peer"`, each flag name gets the prefix `peer-`.
+/// Converts a TLS section of the configuration file to command-line flags. `port` is `"client"` or `"peer"`. For
+/// example, `cert-file` under `peer-transport-security` becomes `peer-cert-file`.
 pub(super) fn tls_section_to_flags(
     port: &str,
     section: &Value,

@@ -47,11 +47,12 @@ pub(super) struct Member {
     raft: RaftNode,
     state: ReplicatedState,
     applied: u64,
-    /// The commit index up to which the log was replayed at startup. Becomes `None` once a later entry is applied.
+    /// The index of the last log entry replayed at startup. The metrics report it as the applied index. Becomes `None`
+    /// when the member next applies an entry or installs a snapshot.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether [`Op::Grow`] has padded the database with synthetic data since the last snapshot. If so, the member must
-    /// take a new snapshot, because the Raft log does not contain the padding.
+    /// Whether a Raft snapshot is due because [`Op::Grow`] has changed the amount of synthetic data in the database.
+    /// The Raft log does not contain that data, so only a snapshot can transfer it.
     has_new_padding: bool,
     allocated: i64,
     format: Option<Version>,
@@ -93,7 +94,8 @@ pub(super) struct PendingSideEffects {
     pub(super) leader_changed: bool,
     /// Whether the store has a new revision.
     pub(super) has_new_revision: bool,
-    /// Set when an fsync starts: how long it takes. After that time, the `Server` must notify the member.
+    /// The duration of the fsync that has just started, if any. After this time, the `Server` must call
+    /// [`Member::on_sync_finished`].
     pub(super) sync: Option<Duration>,
     /// Whether the server must raise a NOSPACE alarm: a write has reached this member's quota, and no alarm is active.
     pub(super) full: bool,
@@ -112,7 +114,7 @@ pub(super) enum MemberExitReason {
         last: u64,
     },
     DiskFull,
-    /// The cluster has moved to the given version, which is a later minor release than this member runs.
+    /// This member's etcd minor version is older than the cluster version. The value is the cluster version.
     LeftBehind(Version),
 }
 
@@ -227,10 +229,11 @@ impl Member {
         self.applied
     }
 
-    /// Returns the gauges `etcd_server_proposals_committed_total` and `etcd_server_proposals_applied_total`.
+    /// Returns the `(committed, applied)` indexes for the metrics `etcd_server_proposals_{committed,applied}_total`.
     ///
-    /// After a restart, both are stale until the member reaches a quorum. Until then, the first is 0, and the second is
-    /// the commit index that the log held at startup, even if the database contains later entries.
+    /// After a restart, both are stale until the member reaches a quorum:
+    /// - `committed` is 0.
+    /// - `applied` is the log's commit index at startup, even if the database contains later entries.
     pub(super) fn proposal_gauges(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
@@ -277,7 +280,8 @@ impl Member {
         self.effects.lines.push("defragment".to_owned());
     }
 
-    /// Proposes an internal command. Returns `None` if there is no leader or the member has stopped.
+    /// Proposes `op` through Raft on behalf of etcd itself, not of a client. Returns `None` if there is no leader or
+    /// the member has stopped.
     pub(super) fn propose(&mut self, op: Op) -> Option<ResponseReceiver<Applied>> {
         self.propose_for_caller(op, None)
     }
@@ -378,7 +382,8 @@ impl Member {
         std::mem::take(&mut self.effects)
     }
 
-    /// Processes Raft's output until Raft waits for a sync, a message or a tick.
+    /// Does all the work that Raft has ready: queues outgoing messages, applies committed entries and answers reads.
+    /// Then requests an fsync if Raft needs one.
     pub(super) fn advance(&mut self, now: Duration) {
         if self.stopped {
             return;
@@ -466,7 +471,8 @@ impl Member {
         }
     }
 
-    /// Returns a reproducible random boolean, for outcomes that in real etcd depend on a race between goroutines.
+    /// Simulates a race between two etcd goroutines by returning a pseudo-random boolean. The result is reproducible:
+    /// it depends only on `salt` and the member's next request ID.
     pub(super) fn goroutine_race_coin_flip(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
@@ -484,7 +490,8 @@ impl Member {
     }
 }
 
-/// Returns the first request ID of a process. As in etcd, it combines the member ID, the time and a counter.
+/// Returns the initial value of a member's request ID counter. As in etcd, the high bits come from the member ID and
+/// the middle bits from the start time.
 fn first_request_id(member: u64, unix_millis: u64) -> u64 {
     (splitmix64(member) << 48) | ((unix_millis & 0xff_ffff_ffff) << 8)
 }

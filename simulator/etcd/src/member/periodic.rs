@@ -91,7 +91,8 @@ impl Member {
         }
     }
 
-    /// Proposes a new cluster version if needed: the lowest member version, or the target of a requested downgrade.
+    /// Proposes a new cluster version if the current one is out of date. Normally, the cluster version rises to the
+    /// lowest version that any member runs. During a downgrade, it drops to the downgrade's target.
     pub(super) fn propose_cluster_version(&mut self) {
         let current = self.cluster_version();
         let target = self.state.downgrade.as_ref();

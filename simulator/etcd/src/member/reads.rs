@@ -13,7 +13,8 @@ use crate::failure::Failure;
 
 const READ_INDEX_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Linearizable reads that are waiting for a read index, or for it to be applied.
+/// The linearizable reads in progress. Each waits first for a read index from the leader, then for this member to apply
+/// the log up to that index.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads {
     waiting: BTreeMap<u64, PendingRead>,
@@ -27,11 +28,12 @@ struct PendingRead {
 }
 
 impl PendingReads {
-    /// Gives each waiting read the read index that the leader confirmed for it in `states`. Raft confirms reads in
-    /// order, so earlier reads that have no index yet get the same index.
+    /// Stores the leader's ReadIndex responses (`states`) in the waiting reads. Then completes the reads whose index
+    /// has already been applied.
     pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
         for state in states {
             let Some(id) = read_id_from_context(&state.request_ctx) else { continue };
+            // Raft confirms reads in order, so earlier reads that have no index yet get the same index.
             for read in self.waiting.range_mut(..=id).map(|(_, read)| read) {
                 read.index.get_or_insert(state.index);
             }

@@ -2,7 +2,7 @@
 //!
 //! The leader skips heartbeats in two cases:
 //! - The cluster is *quiet*: it exchanges only heartbeats, reads and writes. The leader sends every fifth heartbeat. To
-//!   compensate, followers extend their election timeout by half of the extra time between heartbeats.
+//!   compensate, followers extend their election timeout by half of the added gap (200 ms by default).
 //! - The simulation is *idle*: it has declared a period without faults. The leader sends no heartbeats at all.
 //!
 //! In both cases, followers still notice immediately if the leader's process dies.
@@ -18,24 +18,28 @@ use crate::membership::quorum;
 
 /// The longer heartbeat interval that a leader uses in a stable cluster, to save simulation work.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a cluster must exchange only heartbeats, reads and writes before its leader starts to skip heartbeats.
+/// How long a cluster must be stable before the simulator starts to skip heartbeats, which saves CPU time. See
+/// [`Member::is_cluster_quiet`] for what counts as stable.
 const HEARTBEAT_SKIPPING_DELAY: Duration = Duration::from_secs(2);
-/// The number of ticks between wake-ups of a member that has no timer pending.
+/// How many ticks a member sleeps when it has no election timeout to wait for, for example because it is a learner.
 const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 
 #[derive(Debug)]
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// Ticks left until the member is due to wake up. Any ticks beyond these were missed while the process was frozen.
+    /// The number of ticks left until the member's planned wake-up. If the member wakes up late because its process was
+    /// paused, it runs only this many ticks and drops the rest.
     planned: u64,
     count: u64,
-    /// When the cluster was last unsettled: a peer connected or disconnected, or a non-routine Raft message was seen.
+    /// When a peer last connected or disconnected, or this member last saw an unusual Raft message, such as a vote
+    /// request (see [`is_routine_traffic`]).
     last_unsettled_at: Duration,
     leader_seen_at: Duration,
-    /// Until this time, a follower's election timer is paused, to make up for heartbeats that the leader skips.
+    /// The time until which this follower's election timer is paused. The simulator skips some heartbeats to save CPU
+    /// time, so without the pause the follower would time out too early.
     grace_until: Duration,
-    /// Whether the simulation has declared a period without faults, in which members may skip all heartbeats.
+    /// Whether the simulation currently injects no faults. Members may then skip all heartbeats to save CPU time.
     is_idle: bool,
 }
 
@@ -78,7 +82,7 @@ impl TickSchedule {
         every - self.count % every
     }
 
-    /// If the next tick is due at `now`, marks it as done and returns the time for which it was scheduled.
+    /// Consumes the next tick and returns its scheduled time. Returns `None` if no tick is due by `now`.
     fn take_due_tick(&mut self, now: Duration) -> Option<Duration> {
         let at = self.last + self.heartbeat;
         if at > now {
@@ -109,20 +113,23 @@ impl Member {
         }
     }
 
-    /// Tells the member whether the simulation is in a period without faults. In such a period, members skip heartbeats
-    /// to save work. At its end, the member restarts its election timer, so that the gap causes no election.
+    /// Starts or ends a period in which the simulation injects no faults. During that period, members skip heartbeats
+    /// to save CPU time.
     pub(crate) fn set_fault_free_period(&mut self, is_idle: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
             self.ticks.skip_due_ticks(now);
             self.ticks.restart_quiet_period(now);
             self.ticks.leader_seen_at = now;
+            // The time without heartbeats must not cause an election.
             self.raft.restart_election_timer();
         }
     }
 
-    /// Whether this member may stop sending or expecting heartbeats, which saves simulation work. The simulation must
-    /// have declared that no faults will be injected for now. In addition, a leader needs a stable cluster
-    /// ([`Self::is_cluster_quiet`]), and any other member needs a connection to the leader.
+    /// Whether this member may stop sending or expecting heartbeats, to save CPU time.
+    ///
+    /// This is allowed only while the simulation injects no faults, and only for:
+    /// - the leader of a stable cluster ([`Self::is_cluster_quiet`]);
+    /// - a follower or learner that is connected to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
             true => self.is_cluster_quiet(now),
@@ -166,8 +173,8 @@ impl Member {
         }
     }
 
-    /// Whether to advance Raft's clock for the tick scheduled at `at`. While the simulator skips heartbeats to save
-    /// work, it also withholds ticks, because followers would otherwise time out and start an election.
+    /// Whether Raft should receive the tick scheduled for `at`. Raft's clock is paused while the simulator skips
+    /// heartbeats to save CPU time. Otherwise, followers would miss the heartbeats and start an election.
     pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
         (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
     }
@@ -189,14 +196,16 @@ impl Member {
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
-    /// Whether all peers are connected, and the last two seconds saw only heartbeats, reads and writes.
+    /// Whether the cluster is stable: all peers are connected, and Raft traffic has consisted only of heartbeats, reads
+    /// and writes for at least two seconds.
     fn is_cluster_quiet(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
         all_linked && now.saturating_sub(self.ticks.last_unsettled_at) >= HEARTBEAT_SKIPPING_DELAY
     }
 
-    /// Saves simulation work: in a stable cluster, keeps only one leader heartbeat per `QUIET_HEARTBEAT_INTERVAL`.
+    /// Removes most periodic heartbeats from the outgoing `messages` if this member leads a stable cluster. This saves
+    /// CPU time. Each peer still gets one heartbeat per [`QUIET_HEARTBEAT_INTERVAL`].
     pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
         if messages.iter().any(|message| !is_routine_traffic(message)) {
             self.ticks.restart_quiet_period(now);
@@ -208,7 +217,7 @@ impl Member {
         }
     }
 
-    /// Updates the timers for a received message. Extends the election timeout if the leader is skipping heartbeats.
+    /// Updates this member's timers when a Raft message arrives.
     pub(super) fn record_received_message(&mut self, message: &Message, now: Duration) {
         if !is_routine_traffic(message) {
             self.ticks.restart_quiet_period(now);
@@ -216,6 +225,7 @@ impl Member {
         if message.from != self.leader() {
             return;
         }
+        // A long gap suggests that the leader is skipping heartbeats. Extend the election timeout to compensate.
         let is_sparse =
             now.saturating_sub(self.ticks.leader_seen_at) > QUIET_HEARTBEAT_INTERVAL / 2;
         let skipped = QUIET_HEARTBEAT_INTERVAL.saturating_sub(self.ticks.heartbeat);
@@ -224,9 +234,10 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Restarts the election timer when the leader disconnects, if the leader was skipping heartbeats to save
-    /// simulation work. This keeps election timing realistic: a real leader would have sent a heartbeat a moment
-    /// earlier.
+    /// Corrects this follower's election timer when the leader disconnects.
+    ///
+    /// The simulator skips heartbeats to save CPU time, so the last one may be unrealistically old. In that case, the
+    /// timer restarts as if a heartbeat had just arrived.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;
@@ -235,13 +246,16 @@ impl Member {
     }
 }
 
-/// Whether `message` is a heartbeat without a ReadIndex context.
+/// Whether `message` is a plain heartbeat, as opposed to one that confirms leadership for a linearizable read.
 fn is_heartbeat_without_read(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is a heartbeat, a read or a write, but not a rejected append. These do not wait for a periodic
-/// heartbeat, so while a cluster sends nothing else, the simulator can save work by skipping some heartbeats.
+/// Whether `message` is normal in a stable cluster: a heartbeat, a read or a write. Votes and rejected appends, for
+/// example, are not.
+///
+/// Normal traffic makes progress without periodic heartbeats. The simulator can therefore skip some heartbeats while
+/// there is no other traffic.
 fn is_routine_traffic(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

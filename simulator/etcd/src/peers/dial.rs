@@ -33,10 +33,11 @@ use crate::{
 const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
-/// 15 s apart. etcd configures Go's `net.Dialer` this way (`NewTransport` in `client/pkg/transport`). The 5 s timeout
-/// in rafthttp's `Dial` function does not apply, because `http.Transport` calls `DialContext` instead of `Dial`.
+/// 15 s apart. Source: `NewTransport` in etcd's `client/pkg/transport`.
+// rafthttp's `Dial` function has a 5 s timeout, but it does not apply: Go's `http.Transport` calls `DialContext`.
 const TCP_KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(165);
-/// Idle time after which a stream counts as stalled. A healthy stream sends keepalives more often.
+/// How long a peer connection must be silent before this member may replace it. A healthy connection is never silent
+/// for this long, because the peer sends keepalives.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Keeps a connection open on which this member receives Raft messages from `peer`. Redials whenever the connection
@@ -116,8 +117,10 @@ async fn run_stream_once(
     }
 }
 
-/// Implements etcd's "pipeline", the fallback for sending Raft messages. Normally `peer` dials this member to receive
-/// them. If `peer` does not (it may have a stale address), this member opens the connection. Never returns.
+/// Opens a fallback connection to send Raft messages to `peer`, if one is needed. Never returns.
+///
+/// Normally `peer` dials this member to receive the messages. That can fail, for example if `peer` has a stale address.
+/// etcd calls the fallback the "pipeline".
 async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
         && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dial_in.notified()).await.is_err()
@@ -171,12 +174,14 @@ async fn receive_messages(
     }
 }
 
-/// Waits until a silent peer connection should be redialled: TCP keepalive times out, or the peer dials this member, as
-/// after a restart. Only the simulator redials in the second case. Real etcd waits for the timeout, and meanwhile gets
-/// the restarted peer's messages over a fallback connection (the "pipeline").
+/// Waits until it is time to replace a peer connection that delivers no data.
+///
+/// The wait ends when TCP keepalive times out. It ends early if the peer dials this member, which suggests that the
+/// peer has restarted.
 async fn wait_until_stream_stale(dial_in: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
-    // Both the timeout and the notification end the wait.
+    // Both the timeout and the notification end the wait. Real etcd always waits for the timeout, and meanwhile gets
+    // the restarted peer's messages over a fallback connection (the "pipeline").
     let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dial_in.notified()).await;
 }
 

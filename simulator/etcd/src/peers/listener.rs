@@ -221,6 +221,7 @@ pub(super) async fn send_messages(
     }
 }
 
+/// Appends `message` to `buffer` as one frame. Returns whether the message is a snapshot.
 fn append_message(buffer: &mut Vec<u8>, message: &OutgoingMessage) -> bool {
     append_frame(buffer, &message.body);
     message.is_snapshot

@@ -32,9 +32,10 @@ pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// Peer URLs that did not come from the Raft log, by member ID (etcd's `AddRemote`). With these URLs, this member
-    /// can receive entries from a leader that is not in its member list yet. There are two sources: this member fetches
-    /// URLs when it joins, and a peer that joined while this member was down sends its own URLs.
+    /// The URLs of peers that may be missing from this member's member list, by member ID (etcd's `AddRemote`). They
+    /// let this member catch up from a leader that it does not know yet.
+    ///
+    /// This member fetches the URLs when it joins. A peer that joined while this member was down sends its own URLs.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
@@ -45,11 +46,12 @@ pub(super) struct Peers {
 struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<OutgoingMessage>>,
-    /// Proposals for this peer, held until it connects. Real etcd would send them on its "pipeline" connection.
+    /// Raft proposals to forward to this peer once it connects. Real etcd would not wait: it would send them over a
+    /// fallback connection.
     held_proposals: Vec<OutgoingMessage>,
     /// Tells the task that dials this peer which URLs to use. Dropping this channel sender stops that task.
     dial_urls: watch::Sender<Vec<Url>>,
-    /// Notified when the peer opens its stream to this member.
+    /// Notified when the peer dials this member to receive Raft messages.
     dial_in: Arc<Notify>,
     /// Whether the peer is connected. `None` until the first connection.
     connected: Option<bool>,
@@ -206,7 +208,8 @@ impl Peers {
         table.iter().filter_map(|(id, peer)| Some((*id, peer.connected?))).collect()
     }
 
-    /// Remembers the foreign cluster ID of a rejected peer. Returns `true` if it differs from the last such ID.
+    /// Records that a peer was rejected because it belongs to another cluster. Returns `false` if the previous
+    /// rejection was for the same cluster ID, so that the caller can avoid logging it again.
     fn record_cluster_mismatch(&self, cluster: u64) -> bool {
         self.last_mismatch.lock().replace(cluster) != Some(cluster)
     }

@@ -58,7 +58,7 @@ pub(crate) enum PeerResponse {
     Misdirected,
 }
 
-/// The encoded request that opens every peer connection.
+/// The first message on every peer connection. It identifies the sender and the requested [`PeerOperation`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct PeerRequest {
     #[prost(uint32, tag = "1")]
@@ -216,7 +216,7 @@ pub(crate) async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     stream.read_exact(&mut length).await?;
     let length = u32::from_be_bytes(length);
     if length > MAX_FRAME_BYTES {
-        return Err(malformed_data_error("a frame of more than 1 GiB"));
+        return Err(malformed_data_error("a frame that exceeds the size limit of 1 GiB"));
     }
     let mut body = vec![0; usize::try_from(length).unwrap_or(usize::MAX)];
     stream.read_exact(&mut body).await?;

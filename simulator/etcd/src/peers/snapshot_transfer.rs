@@ -25,7 +25,8 @@ use crate::server::Server;
 /// How many chunks of a snapshot are sent per second. The chunk size is the bandwidth divided by this number. A
 /// snapshot smaller than one chunk is sent as an ordinary Raft message instead.
 const CHUNKS_PER_SECOND: u64 = 10;
-/// The receiver closes the connection after this long without data (`ConnReadTimeout` in etcd's `rafthttp`).
+/// How long the receiver of a snapshot waits for more data before it closes the connection (`ConnReadTimeout` in etcd's
+/// `rafthttp`).
 const SNAPSHOT_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which the kernel stops retransmitting unacknowledged TCP data.
 const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
@@ -46,14 +47,14 @@ pub(crate) fn start_large_snapshot_transfer(server: &Arc<Server>, message: &Mess
 async fn run_snapshot_transfer(server: Arc<Server>, message: Message, size: u64) {
     let (peer, process) = (message.to, server.process());
     let mebibytes = size >> 20;
-    process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to {peer:x}"));
+    process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to peer {peer:x}"));
     match send_snapshot(&server, &message, size).await {
         Ok(()) => {
-            process.trace(format_args!("finished sending a {mebibytes} MiB snapshot to {peer:x}"));
+            process.trace(format_args!("finished sending a {mebibytes} MiB snapshot to peer {peer:x}"));
             server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
         }
         Err(error) => {
-            process.trace(format_args!("failed to send a snapshot to {peer:x}: {}", error.kind()));
+            process.trace(format_args!("failed to send a snapshot to peer {peer:x}: {}", error.kind()));
             server.with_member_mut(|member, _| member.report_unreachable(peer, true));
         }
     }

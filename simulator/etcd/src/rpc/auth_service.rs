@@ -75,7 +75,8 @@ impl GrpcApi {
         self.with_auth_state(|auth| auth.check_authenticated(&caller))
     }
 
-    /// Converts a Maintenance call's failed auth check to a gRPC status. Some etcd releases use the code `Unknown`.
+    /// Converts an auth error to the gRPC status that etcd's Maintenance service returns. In some etcd releases, that
+    /// service reports auth errors with the code `Unknown`.
     pub(super) fn map_maintenance_auth_error(
         &self,
         checked: Result<(), Failure>,

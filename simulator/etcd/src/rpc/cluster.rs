@@ -96,7 +96,8 @@ impl PbClusterService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// If `result` is an error, logs it to the simulation trace, to help explain what the operator does next.
+    /// Logs a rejected membership change to the simulation trace, and returns `result` unchanged. `verb` names the
+    /// change, such as `"add"`. The log line helps to explain the operator's next action.
     fn trace_rejected_member_change<T>(
         &self,
         verb: &str,

@@ -154,7 +154,7 @@ impl PbMaintenanceService for GrpcApi {
             (version, state.downgrade.is_some(), member.quirks().tells_storage)
         });
         if !is_supported {
-            return Err(Failure::NotModelled("the Downgrade RPC before etcd 3.6").into());
+            return Err(Failure::NotModelled("the Downgrade RPC on etcd versions older than 3.6").into());
         }
         let current: Version = cluster.parse().map_err(|_| wrong_response_type_error())?;
         let op = if request.action == DOWNGRADE_CANCEL {
@@ -226,8 +226,8 @@ fn status_response(member: &Member) -> PbStatusResponse {
     response
 }
 
-/// Formats an alarm as Go's protobuf text format does, such as `memberID:1 alarm:NOSPACE`. A member ID of 0 is omitted.
-/// `between` is the whitespace between the two fields, and `after` is the whitespace at the end.
+/// Formats an alarm in Go's protobuf text format, such as `memberID:1 alarm:NOSPACE`. Omits a member ID of 0. Puts
+/// `between` between the two fields, and `after` at the end.
 fn format_alarm(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
     let kind = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {

@@ -1,5 +1,7 @@
-//! Routes client calls to etcd's gRPC services. Also has the steps common to all calls: counting the call, checking for
-//! a learner and for `require-leader`, and building the response header.
+//! Routes client calls to etcd's gRPC services.
+//!
+//! Also has the steps that all calls share: updating the call counts, rejecting calls that a learner or a leaderless
+//! member must not serve, and building the response header.
 //!
 //! Invariants: every response header has the current cluster ID, member ID and term. A call that the simulator does not
 //! support fails with the message "not modelled".
@@ -79,8 +81,8 @@ impl GrpcApi {
         }
     }
 
-    /// Begins a gRPC call that only voters serve: counts the call, and returns the caller's credentials. Fails on a
-    /// learner, or if the client set `require-leader` and this member knows no leader.
+    /// Runs the first steps of a gRPC call that only voters serve, and returns the caller's credentials. See
+    /// [`Self::begin_call_with_role_check`] for the steps and errors.
     fn begin_call<T>(
         &self,
         method: &'static str,
@@ -119,7 +121,8 @@ impl GrpcApi {
         self.server.with_member(|member| Some(response_header(member)))
     }
 
-    /// Returns a response header for a write. Its revision comes from `applied`, or from the store if that is `None`.
+    /// Returns the response header for a write, with the revision at which the write was applied. If `applied` is
+    /// `None`, uses the store's current revision.
     fn header_with_applied_revision(
         &self,
         applied: Option<PbResponseHeader>,

@@ -62,7 +62,8 @@ struct WatchSession {
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
     wants_leader: bool,
-    /// Consecutive leader checks that found no leader.
+    /// How many periodic checks in a row have found that this member has no leader. At [`MAX_LEADERLESS_CHECKS`], the
+    /// stream is closed.
     without_leader: u32,
 }
 
@@ -71,7 +72,8 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// Whether a progress notification is due (no event was sent this interval). `None` if the client wants none.
+    /// Whether this watcher gets the next periodic progress notification. Sending an event sets it to `Some(false)`,
+    /// because only idle watchers are notified. `None` if the client did not set `progress_notify`.
     progress: Option<bool>,
 }
 
@@ -152,7 +154,7 @@ impl WatchSession {
         }
     }
 
-    /// Returns etcd's cancel reason if a watch create request is invalid.
+    /// Validates a request to create a watch. Returns etcd's error text if the request is invalid, or else `None`.
     fn invalid_watch_reason(&self, id: i64, span: &KeyRange, from: i64) -> Option<String> {
         if id != 0 && self.watchers.contains_key(&id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
@@ -218,7 +220,8 @@ impl WatchSession {
         Ok(())
     }
 
-    /// Sends watcher `id` its pending events, or cancels it if they were compacted.
+    /// Sends a watcher the events that it has not received yet. Cancels the watcher if the next revision that it needs
+    /// has been compacted.
     async fn send_events(&mut self, id: i64) -> Result<(), StreamClosed> {
         let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         let (events, now, compacted) = self.api.server.with_member(|member| {

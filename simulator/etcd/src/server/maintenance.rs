@@ -55,9 +55,10 @@ impl Server {
         }
     }
 
-    /// Runs periodic auto-compaction, which keeps `period` of history. Samples the store's revision ten times per
-    /// `period`, or every 6 minutes if that is more often. The leader compacts up to the sample from one `period` ago.
+    /// Runs auto-compaction in periodic mode: the leader regularly compacts the history that is older than `period`.
     async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
+        // Sample the revision ten times per `period`, and at least every 6 minutes. The oldest sample kept is one
+        // `period` old, and is the revision to compact to.
         let interval = period.min(HOUR);
         let pause = interval / 10;
         let max_samples = period.as_nanos() / pause.as_nanos().max(1) + 1;
@@ -91,6 +92,7 @@ impl Server {
         }
     }
 
+    /// Compacts the store to `revision` through Raft. Returns `true` on success, or if it was already compacted.
     async fn replicate_compaction(self: &Arc<Self>, revision: i64) -> bool {
         let request = PbCompactionRequest { revision, physical: false };
         let done = self.replicate(Op::Compact(request)).await;
@@ -157,7 +159,7 @@ impl Server {
         self.wait_for_defrag().await;
     }
 
-    /// Waits until no defragmentation is blocking the database. Raft keeps running meanwhile.
+    /// Waits for the running defragmentation, if any, to finish. Defragmentation blocks the database, but not Raft.
     pub(crate) async fn wait_for_defrag(&self) {
         if !*self.defragmenting.borrow() {
             return;
@@ -168,7 +170,8 @@ impl Server {
     }
 }
 
-/// Chooses which members get a CORRUPT alarm when their hashes differ. ID 0 means that the culprit is unknown.
+/// Returns the IDs of the members that get a CORRUPT alarm after a hash mismatch. Returns `[0]` if etcd cannot tell
+/// which members are corrupt.
 fn choose_members_for_corrupt_alarm(
     attribution: CorruptionAttribution,
     leader: u64,

@@ -34,7 +34,8 @@ use super::{
 
 /// How long a stopping member waits before it exits, so that its error responses to pending requests get sent.
 const RESPONSE_FLUSH_DELAY: Duration = Duration::from_millis(3);
-/// How long a starting member watches for peers to connect, so that it can hold its first election sooner.
+/// How long a starting member waits for peers to connect. If enough connect in time, the member shortens its first
+/// election timeout. See [`Server::fast_forward_first_election`].
 const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -137,7 +138,8 @@ impl Server {
         result
     }
 
-    /// Sets when the next tick is due and when the disk sync finishes. Wakes the timer task if it would oversleep.
+    /// Sets the deadlines for the next tick and for the end of the current fsync. Wakes the timer task if it is
+    /// sleeping until a later time.
     fn set_timer(&self, tick_at: Duration, sync_at: Option<Duration>) {
         let mut timer = self.timer.lock();
         timer.tick_at = tick_at;
@@ -188,7 +190,7 @@ impl Server {
         }
     }
 
-    /// Drives the member's ticks and disk sync completions until the process exits.
+    /// Wakes the member whenever a tick is due or a simulated fsync finishes. Runs until the process exits.
     async fn run_timer_loop(self: Arc<Self>) {
         loop {
             let (next, now) = self.record_sleep_deadline();
@@ -209,7 +211,8 @@ impl Server {
         }
     }
 
-    /// Records that the timer task is about to sleep until the next deadline. Returns `(deadline, current time)`.
+    /// Returns `(next deadline, current time)` for the timer task, which is about to sleep. Also stores the deadline,
+    /// so that [`Self::set_timer`] knows whether to wake the task early.
     fn record_sleep_deadline(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();
@@ -222,7 +225,8 @@ impl Server {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Brings the first election forward, as etcd does: immediately for a lone member, else once peers connect.
+    /// Shortens the first election timeout after startup, as etcd does, so that a leader is elected sooner. In a
+    /// single-member cluster, this happens immediately. Otherwise, it happens once two peers have connected.
     async fn fast_forward_first_election(self: Arc<Self>) {
         let (is_enabled, size) = self.with_member(|member| {
             let known = member.state().members.ids().count().max(self.peers.peer_count() + 1);

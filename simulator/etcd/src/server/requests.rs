@@ -24,7 +24,7 @@ const FORWARD_RETRY_DELAY: Duration = Duration::from_millis(50);
 const REPLICATION_OVERHEAD_BYTES: usize = 17;
 
 impl Server {
-    /// Checks that a request, including its replication overhead, fits within `--max-request-bytes`.
+    /// Checks that `request` fits within `--max-request-bytes` once it is wrapped in a Raft entry.
     pub(crate) fn check_request_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
         let limit = self.with_member(|member| member.config().max_request_bytes);
         let fits = request.encoded_len() + REPLICATION_OVERHEAD_BYTES <= limit;
@@ -182,7 +182,8 @@ impl Server {
         Instant::now() + self.with_member(|member| member.config().request_timeout())
     }
 
-    /// Sends a request to the leader. Retries until `accept` maps a response to `Some`, or the request times out.
+    /// Sends a request to the leader, and retries until it gets a usable response or times out. `accept` converts a
+    /// response to the result, or returns `None` to retry.
     async fn forward_to_leader<T>(
         &self,
         kind: PeerOperation,
