@@ -246,9 +246,9 @@ impl RaftNode {
     }
 
     /// Stores `snapshot` and compacts the Raft log, both in memory and on disk. See [`RaftLog::compact`].
-    pub(super) fn compact(&mut self, snapshot: &Snapshot, catch_up: u64) {
-        self.node.mut_store().compact(snapshot.clone(), catch_up);
-        self.dir.update(|dir| dir.log.compact(snapshot.clone(), catch_up));
+    pub(super) fn compact(&mut self, snapshot: &Snapshot, catch_up_entries: u64) {
+        self.node.mut_store().compact(snapshot.clone(), catch_up_entries);
+        self.dir.update(|dir| dir.log.compact(snapshot.clone(), catch_up_entries));
     }
 
     /// Whether this member is the leader and a follower needs entries that were compacted.
@@ -316,11 +316,11 @@ impl RaftNode {
 }
 
 impl RaftOutput {
-    fn merge(&mut self, later: Self) {
-        self.messages.extend(later.messages);
-        self.snapshot = later.snapshot.or(self.snapshot.take());
-        self.committed.extend(later.committed);
-        self.reads.extend(later.reads);
+    fn merge(&mut self, next_output: Self) {
+        self.messages.extend(next_output.messages);
+        self.snapshot = next_output.snapshot.or(self.snapshot.take());
+        self.committed.extend(next_output.committed);
+        self.reads.extend(next_output.reads);
     }
 }
 

@@ -47,9 +47,9 @@ fn new_bucket_row(key: &str, value: impl Into<Vec<u8>>) -> Row {
     Row { key: key.to_owned().into(), value: value.into() }
 }
 
-/// Encodes `state` as a database file, without the trailing checksum. `format` is the storage version, or `None` if the
-/// etcd release does not record one.
-pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) -> Vec<u8> {
+/// Encodes `state` as a database file, without the trailing checksum. `storage_version` is `None` if the etcd
+/// release does not record one.
+pub(super) fn encode_database(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<u8> {
     let mut writer = DatabaseWriter::new(DEFAULT_PAGE_SIZE);
     let mut pages = Vec::new();
     let mut bucket = |name: &'static str, rows: &mut dyn Iterator<Item = Row>| {
@@ -65,7 +65,7 @@ pub(super) fn encode_database(state: &ReplicatedState, format: Option<Version>) 
     // Rows must be in byte order, which differs from numeric order for negative IDs.
     leases.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(LEASE_BUCKET, &mut leases.into_iter());
-    bucket(META_BUCKET, &mut meta_rows(state, format).into_iter());
+    bucket(META_BUCKET, &mut meta_rows(state, storage_version).into_iter());
     let mut alarms: Vec<Row> = state.alarms().iter().map(alarm_row).collect();
     alarms.sort_by(|one, other| one.key.cmp(&other.key));
     bucket(ALARM_BUCKET, &mut alarms.into_iter());
@@ -92,14 +92,14 @@ fn alarm_row(alarm: &PbAlarmMember) -> Row {
 }
 
 /// Returns the rows of the `meta` bucket, sorted by key.
-fn meta_rows(state: &ReplicatedState, format: Option<Version>) -> Vec<Row> {
+fn meta_rows(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<Row> {
     let compacted = Revision { main: state.store.compacted(), ..Revision::default() };
     let mut rows = Vec::new();
     if compacted.main > 0 {
         rows.push(new_bucket_row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
         rows.push(new_bucket_row(SCHEDULED_COMPACTION_KEY, compacted.to_bytes()));
     }
-    let version = format.map(|it| it.to_cluster_version().to_string());
+    let version = storage_version.map(|it| it.to_cluster_version().to_string());
     rows.extend(version.map(|it| new_bucket_row(STORAGE_VERSION_KEY, it)));
     rows
 }

@@ -146,12 +146,12 @@ async fn check_version_with_peers(
     process: &Process,
     config: &Config,
     version: Version,
-    existing: &[PbMember],
-    own: u64,
+    members: &[PbMember],
+    own_id: u64,
 ) -> Result<(), String> {
     let limit = version.quirks().version_probe_is_bounded.then(|| config.request_timeout());
     let mut compatible = false;
-    for member in existing.iter().filter(|member| member.id != own) {
+    for member in members.iter().filter(|member| member.id != own_id) {
         for url in member.peer_ur_ls.iter().filter_map(|url| Url::parse(url).ok()) {
             let reply = query_peer(process, config, &url, PeerOperation::Version, limit).await;
             let Some(reply) = reply else { continue };
@@ -172,13 +172,13 @@ async fn query_peer(
     process: &Process,
     config: &Config,
     url: &Url,
-    kind: PeerOperation,
-    limit: Option<Duration>,
+    operation: PeerOperation,
+    request_timeout: Option<Duration>,
 ) -> Option<EncodedPeerResponse> {
-    let request = PeerRequest::new(kind, 0, 0, 0);
+    let request = PeerRequest::new(operation, 0, 0, 0);
     let response = send_to_url(process, url, &request, config.peer_dial_timeout());
-    match limit {
-        Some(limit) => timeout(limit, response).await.ok()?.ok(),
+    match request_timeout {
+        Some(request_timeout) => timeout(request_timeout, response).await.ok()?.ok(),
         None => response.await.ok(),
     }
 }
@@ -188,10 +188,10 @@ async fn fetch_remote_members(
     process: &Process,
     config: &Config,
     urls: &[Url],
-    limit: Duration,
+    timeout_per_peer: Duration,
 ) -> Option<(Vec<PbMember>, u64)> {
     for url in urls {
-        let reply = query_peer(process, config, url, PeerOperation::Members, Some(limit)).await;
+        let reply = query_peer(process, config, url, PeerOperation::Members, Some(timeout_per_peer)).await;
         let Some(reply) = reply else {
             let address = format!("{url}/members");
             process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
@@ -207,11 +207,12 @@ async fn fetch_remote_members(
 async fn check_advertised_peer_urls(
     process: &Process,
     config: &Config,
-    listed: &[Url],
+    initial_cluster_urls: &[Url],
 ) -> Result<(), String> {
-    let (advertised, listed) = (urls_to_strings(&config.advertise_peer), urls_to_strings(listed));
+    let (advertised, initial_cluster_urls) =
+        (urls_to_strings(&config.advertise_peer), urls_to_strings(initial_cluster_urls));
     let deadline = Instant::now() + Duration::from_secs(30);
-    let Err(error) = check_urls_equal(process, &advertised, &listed, deadline).await else {
+    let Err(error) = check_urls_equal(process, &advertised, &initial_cluster_urls, deadline).await else {
         return Ok(());
     };
     let name = &config.name;
@@ -219,7 +220,7 @@ async fn check_advertised_peer_urls(
         let missing = of.iter().filter(|url| !from.contains(url));
         missing.map(|url| format!("{name}={url}")).collect::<Vec<_>>().join(",")
     };
-    let unadvertised = missing(&advertised, &listed);
+    let unadvertised = missing(&advertised, &initial_cluster_urls);
     if !unadvertised.is_empty() {
         return Err(format!(
             "--initial-cluster has {unadvertised} but missing from \
@@ -229,13 +230,13 @@ async fn check_advertised_peer_urls(
     }
     Err(format!(
         "--initial-advertise-peer-urls has {} but missing from --initial-cluster={name}={}",
-        missing(&listed, &advertised),
+        missing(&initial_cluster_urls, &advertised),
         advertised.join(",")
     ))
 }
 
-fn other_members_peer_urls(cluster: &InitialCluster, own: &str) -> Vec<Url> {
-    let peers = cluster.iter().filter(|(name, _)| name.as_str() != own);
+fn other_members_peer_urls(cluster: &InitialCluster, own_name: &str) -> Vec<Url> {
+    let peers = cluster.iter().filter(|(name, _)| name.as_str() != own_name);
     let mut urls: Vec<Url> = peers.flat_map(|(_, urls)| urls.clone()).collect();
     urls.sort();
     urls

@@ -119,12 +119,12 @@ impl Membership {
         }
     }
 
-    /// Updates a member's peer URLs. `drops_learner` simulates an etcd bug in which this update also turns a learner
-    /// into a voter.
+    /// Updates a member's peer URLs. `clears_learner_flag` simulates an etcd bug in which this update also turns a
+    /// learner into a voter.
     pub(super) fn update_peer_urls(
         &mut self,
         update: &PbMember,
-        drops_learner: bool,
+        clears_learner_flag: bool,
     ) -> Result<(), Failure> {
         if !self.members.contains_key(&update.id) {
             return Err(Failure::MemberNotFound);
@@ -132,7 +132,7 @@ impl Membership {
         self.check_peer_urls_unused(update)?;
         if let Some(member) = self.members.get_mut(&update.id) {
             member.peer_ur_ls.clone_from(&update.peer_ur_ls);
-            member.is_learner &= !drops_learner;
+            member.is_learner &= !clears_learner_flag;
         }
         Ok(())
     }

@@ -69,14 +69,14 @@ impl ProcessHandle {
         self.shared.log_lines()
     }
 
-    /// Pads the cluster's database with synthetic data until its size is `bytes`. The padding takes simulated disk
-    /// space and transfer time, but no real memory. Also compacts the Raft log, so that new members must fetch a
+    /// Pads the cluster's database with synthetic data until its size is `target_bytes`. The padding takes simulated
+    /// disk space and transfer time, but no real memory. Also compacts the Raft log, so that new members must fetch a
     /// snapshot. Returns `false` if this member is not serving or has no leader.
     ///
     /// Passing 0 removes the padding, but the database file keeps its size until it is defragmented.
     #[must_use]
-    pub fn grow_database(&self, bytes: u64) -> bool {
-        let grow = Op::Grow(i64::try_from(bytes).unwrap_or(i64::MAX));
+    pub fn grow_database(&self, target_bytes: u64) -> bool {
+        let grow = Op::Grow(i64::try_from(target_bytes).unwrap_or(i64::MAX));
         let Some(server) = self.server() else { return false };
         server.with_member_mut(|member, _| member.propose(grow).is_some())
     }
@@ -215,8 +215,8 @@ impl Process {
         u64::try_from(self.clock.now().as_millisecond()).unwrap_or_default()
     }
 
-    pub(super) fn trace(&self, what: impl std::fmt::Display) {
-        self.trace.record(&self.trace_name, what);
+    pub(super) fn trace(&self, event: impl std::fmt::Display) {
+        self.trace.record(&self.trace_name, event);
     }
 
     pub(super) fn count_call(&self, method: &'static str) {
@@ -252,12 +252,12 @@ impl Process {
         self.shared.print(line.into());
     }
 
-    /// Exits with etcd's "invalid downgrade" error, which means that `version` is older than `determined`.
-    pub(super) fn exit_with_downgrade_error(&self, version: Version, determined: Version) {
-        let (own, determined) = (version.to_string(), determined.to_string());
-        let (determined, _) = determined.rsplit_once('.').unwrap_or_default();
+    /// Exits with etcd's "invalid downgrade" error, which means that `member_version` is older than `cluster_version`.
+    pub(super) fn exit_with_downgrade_error(&self, member_version: Version, cluster_version: Version) {
+        let (own, cluster_version) = (member_version.to_string(), cluster_version.to_string());
+        let (cluster_version, _) = cluster_version.rsplit_once('.').unwrap_or_default();
         let versions =
-            [("current-server-version", own.as_str()), ("determined-cluster-version", determined)];
+            [("current-server-version", own.as_str()), ("determined-cluster-version", cluster_version)];
         let message = "invalid downgrade; server version is lower than determined cluster version";
         self.trace(message);
         self.log(LogLevel::Fatal, message, &versions);

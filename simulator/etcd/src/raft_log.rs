@@ -58,11 +58,11 @@ impl RaftLog {
         self.snapshot = snapshot;
     }
 
-    /// Stores `snapshot` and discards the log entries up to its index. Keeps the last `catch_up` of those entries, so
-    /// that slow followers can catch up without a snapshot.
-    pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up: u64) {
+    /// Stores `snapshot` and discards the log entries up to its index. Keeps the last `catch_up_entries` of those
+    /// entries, so that slow followers can catch up without a snapshot.
+    pub(super) fn compact(&mut self, snapshot: Snapshot, catch_up_entries: u64) {
         // Entry 1 is always discarded, as in `compactRaftLog` in etcd's `server.go`.
-        let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up).max(1) + 1;
+        let first_kept = index_and_term(&snapshot).0.saturating_sub(catch_up_entries).max(1) + 1;
         self.snapshot = snapshot;
         let drop = first_kept.saturating_sub(self.compacted.0 + 1);
         let drop = usize::try_from(drop).unwrap_or(usize::MAX).min(self.entries.len());

@@ -220,14 +220,14 @@ async fn open_data_dir(
     Ok((data, true))
 }
 
-fn check_cluster_version(cluster: Option<&str>, own: Version) -> Result<(), StartupError> {
-    let Some(determined) = cluster.and_then(|text| text.parse::<Version>().ok()) else {
+fn check_cluster_version(cluster_version: Option<&str>, member_version: Version) -> Result<(), StartupError> {
+    let Some(determined) = cluster_version.and_then(|text| text.parse::<Version>().ok()) else {
         return Ok(());
     };
-    if own.to_cluster_version() >= determined {
+    if member_version.to_cluster_version() >= determined {
         return Ok(());
     }
-    if own.quirks().knows_the_version_of_its_storage {
+    if member_version.quirks().knows_the_version_of_its_storage {
         return Err(format!("version \"{determined}\" is not supported").into());
     }
     Err(StartupError::LeftBehind(determined))

@@ -190,15 +190,15 @@ impl AuthStore {
         Ok(())
     }
 
-    pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
-        self.check_permission(caller, key, end, PERMISSION_READ)
+    pub(super) fn check_read(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
+        self.check_permission(caller, key, range_end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], end: &[u8]) -> AuthResult {
-        self.check_permission(caller, key, end, PERMISSION_WRITE)
+    pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
+        self.check_permission(caller, key, range_end, PERMISSION_WRITE)
     }
 
-    fn check_permission(&self, caller: &AuthInfo, key: &[u8], end: &[u8], kind: i32) -> AuthResult {
+    fn check_permission(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8], permission_type: i32) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -214,8 +214,8 @@ impl AuthStore {
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
         let permissions = roles.flat_map(|role| &role.permissions);
-        let permissions = permissions.filter(|it| it.kind == kind || it.kind > PERMISSION_WRITE);
-        covers_range(permissions, key, end).then_some(()).ok_or(AuthFailure::Denied)
+        let permissions = permissions.filter(|it| it.kind == permission_type || it.kind > PERMISSION_WRITE);
+        covers_range(permissions, key, range_end).then_some(()).ok_or(AuthFailure::Denied)
     }
 
     pub(super) fn user_names(&self) -> Vec<String> {

@@ -68,9 +68,9 @@ impl AuthStore {
     }
 
     /// Decodes the rows of the `auth`, `authUsers` and `authRoles` buckets. Returns `None` if a row is malformed.
-    pub(crate) fn from_rows(own: &[Row], users: &[Row], roles: &[Row]) -> Option<Self> {
+    pub(crate) fn from_rows(auth_rows: &[Row], users: &[Row], roles: &[Row]) -> Option<Self> {
         let mut auth = Self::default();
-        for row in own {
+        for row in auth_rows {
             if row.key == AUTH_ENABLED_KEY {
                 auth.enabled = *row.value == [1];
             } else if row.key == REVISION_KEY {

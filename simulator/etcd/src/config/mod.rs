@@ -308,14 +308,14 @@ impl FlagValues {
         self.values.get(name).map_or(default, |value| is_true(value))
     }
 
-    fn auto_compaction(&self, has_mode: bool) -> Option<AutoCompaction> {
+    fn auto_compaction(&self, has_compaction_mode: bool) -> Option<AutoCompaction> {
         let kept = self.get_string("auto-compaction-retention", "0");
         if self.get_string("auto-compaction-mode", "periodic") == "revision" {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
             return revisions.map(AutoCompaction::Revision);
         }
         let period =
-            retention::parse_retention_period(&kept).filter(|period| has_mode && !period.is_zero());
+            retention::parse_retention_period(&kept).filter(|period| has_compaction_mode && !period.is_zero());
         period.map(AutoCompaction::Periodic)
     }
 

@@ -28,10 +28,11 @@ impl FlagValues {
         Some(self.get_string(name, "")).filter(|path| !path.is_empty())
     }
 
-    /// Returns the TLS file paths of one port. `prefix` is `""` for the client port and `"peer-"` for the peer port.
-    pub(super) fn server_tls(&self, prefix: &str) -> Option<ServerTls> {
-        let file = |name: &str| self.get_path(&format!("{prefix}{name}"));
-        let verifies_clients = self.get_bool(&format!("{prefix}client-cert-auth"), false);
+    /// Returns the TLS file paths of one port. `flag_prefix` is `""` for the client port and `"peer-"` for the peer
+    /// port.
+    pub(super) fn server_tls(&self, flag_prefix: &str) -> Option<ServerTls> {
+        let file = |name: &str| self.get_path(&format!("{flag_prefix}{name}"));
+        let verifies_clients = self.get_bool(&format!("{flag_prefix}client-cert-auth"), false);
         Some(ServerTls {
             certificate: file("cert-file")?,
             key: file("key-file")?,
@@ -48,10 +49,10 @@ impl FlagValues {
     }
 }
 
-/// Converts a TLS section of the configuration file to command-line flags. `port` is `"client"` or `"peer"`. For
-/// example, `cert-file` under `peer-transport-security` becomes `peer-cert-file`.
+/// Converts a TLS section of the configuration file to command-line flags. `client_or_peer` is `"client"` or `"peer"`.
+/// For example, `cert-file` under `peer-transport-security` becomes `peer-cert-file`.
 pub(super) fn tls_section_to_flags(
-    port: &str,
+    client_or_peer: &str,
     section: &Value,
 ) -> Result<BTreeMap<String, String>, ConfigError> {
     const MODELLED_TLS_OPTIONS: [&str; 6] = [
@@ -71,10 +72,10 @@ pub(super) fn tls_section_to_flags(
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     if let Some((name, _)) = unknown.into_iter().find(|(_, value)| is_set(value)) {
-        let problem = format!("not modelled: the option `{name}` under {port}-transport-security");
+        let problem = format!("not modelled: the option `{name}` under {client_or_peer}-transport-security");
         return Err(ConfigError::from_invalid_flags(problem));
     }
-    let prefix = if port == "peer" { "peer-" } else { "" };
+    let prefix = if client_or_peer == "peer" { "peer-" } else { "" };
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     Ok(known.into_iter().map(|(name, value)| (format!("{prefix}{name}"), text(value))).collect())
 }

@@ -87,7 +87,7 @@ impl Member {
         }
     }
 
-    fn apply_valid_membership_change(&mut self, raw: &ConfChange, change: Change) {
+    fn apply_valid_membership_change(&mut self, conf_change: &ConfChange, change: Change) {
         self.effects.lines.push(describe_change(&change));
         let removes_self = change == Change::Remove(self.id);
         if let Change::Remove(id) = &change {
@@ -98,7 +98,7 @@ impl Member {
         if removes_self {
             self.stop(MemberExitReason::Removed);
         } else {
-            self.raft.apply_conf_change(raw);
+            self.raft.apply_conf_change(conf_change);
         }
     }
 }

@@ -464,10 +464,10 @@ impl Member {
         if is_disconnected { Failure::TimedOutConnectionLost } else { Failure::TimedOut }
     }
 
-    fn stop(&mut self, end: MemberExitReason) {
+    fn stop(&mut self, reason: MemberExitReason) {
         if !self.stopped {
             self.stopped = true;
-            self.effects.end = Some(end);
+            self.effects.end = Some(reason);
         }
     }
 

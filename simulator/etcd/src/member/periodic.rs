@@ -39,9 +39,10 @@ impl Member {
         self.advance(now);
     }
 
-    /// Fast-forwards the election timer until `keep_ticks` ticks remain. etcd does so to hasten the first election.
-    pub(crate) fn advance_election_timer(&mut self, keep_ticks: usize) {
-        self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(keep_ticks));
+    /// Fast-forwards the election timer until only `remaining_ticks` are left. etcd does so to hasten the first
+    /// election.
+    pub(crate) fn advance_election_timer(&mut self, remaining_ticks: usize) {
+        self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(remaining_ticks));
     }
 
     pub(crate) fn active_peer_count(&self) -> usize {
@@ -150,13 +151,13 @@ impl LeaseDeadlines {
     /// Resets the deadlines after a leadership change. A new leader restarts every lease with its full TTL.
     pub(super) fn on_role_change(
         &mut self,
-        leads: bool,
+        is_leader: bool,
         leases: &BTreeMap<i64, i64>,
         now: Duration,
     ) {
-        self.leads = leads;
+        self.leads = is_leader;
         self.deadlines.clear();
-        if leads {
+        if is_leader {
             for (id, granted) in leases {
                 self.reset_deadline(*id, *granted, now);
             }
@@ -173,8 +174,8 @@ impl LeaseDeadlines {
         }
     }
 
-    fn reset_deadline(&mut self, id: i64, granted: i64, now: Duration) {
-        let seconds = u64::try_from(granted.max(self.min_ttl)).unwrap_or_default();
+    fn reset_deadline(&mut self, id: i64, ttl_seconds: i64, now: Duration) {
+        let seconds = u64::try_from(ttl_seconds.max(self.min_ttl)).unwrap_or_default();
         self.deadlines.insert(id, now + Duration::from_secs(seconds));
     }
 

@@ -30,7 +30,7 @@ struct PendingRead {
 impl PendingReads {
     /// Stores the leader's ReadIndex responses (`states`) in the waiting reads. Then completes the reads whose index
     /// has already been applied.
-    pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied: u64) {
+    pub(super) fn record_read_indexes(&mut self, states: &[ReadState], applied_index: u64) {
         for state in states {
             let Some(id) = read_id_from_context(&state.request_ctx) else { continue };
             // Raft confirms reads in order, so earlier reads that have no index yet get the same index.
@@ -39,12 +39,12 @@ impl PendingReads {
             }
         }
         if !states.is_empty() {
-            self.complete_applied_reads(applied);
+            self.complete_applied_reads(applied_index);
         }
     }
 
-    pub(super) fn complete_applied_reads(&mut self, applied: u64) {
-        let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied);
+    pub(super) fn complete_applied_reads(&mut self, applied_index: u64) {
+        let is_ready = |read: &PendingRead| read.index.is_some_and(|index| index <= applied_index);
         let ready = self.waiting.iter().filter(|(_, read)| is_ready(read)).map(|(id, _)| *id);
         for id in ready.collect::<Vec<_>>() {
             if let Some(read) = self.waiting.remove(&id) {

@@ -35,9 +35,9 @@ impl Member {
         encode_snapshot(&self.state, self.applied, self.raft.term_of(self.applied))
     }
 
-    fn compact_log(&mut self, catch_up: u64) {
+    fn compact_log(&mut self, catch_up_entries: u64) {
         let snapshot = self.snapshot();
-        self.raft.compact(&snapshot, catch_up);
+        self.raft.compact(&snapshot, catch_up_entries);
         self.snapshot_at = self.applied;
         self.state.was_downgraded = false;
         self.effects.lines.push(format!("took a snapshot at index {}", self.applied));

@@ -66,9 +66,9 @@ impl TickSchedule {
         self.last_unsettled_at = now;
     }
 
-    /// Whether a periodic task with interval `every` is due at this tick.
-    pub(super) fn is_due(&self, every: Duration) -> bool {
-        self.count.is_multiple_of(self.duration_to_ticks(every))
+    /// Whether a task that runs every `interval` is due at this tick.
+    pub(super) fn is_due(&self, interval: Duration) -> bool {
+        self.count.is_multiple_of(self.duration_to_ticks(interval))
     }
 
     fn duration_to_ticks(&self, time: Duration) -> u64 {
@@ -76,10 +76,10 @@ impl TickSchedule {
         u64::try_from(ticks).unwrap_or(u64::MAX).max(1)
     }
 
-    /// Returns the ticks until a periodic task with interval `every` is next due.
-    fn ticks_until_due(&self, every: Duration) -> u64 {
-        let every = self.duration_to_ticks(every);
-        every - self.count % every
+    /// Returns the ticks until a task that runs every `interval` is next due.
+    fn ticks_until_due(&self, interval: Duration) -> u64 {
+        let interval = self.duration_to_ticks(interval);
+        interval - self.count % interval
     }
 
     /// Consumes the next tick and returns its scheduled time. Returns `None` if no tick is due by `now`.
@@ -115,8 +115,8 @@ impl Member {
 
     /// Starts or ends a period in which the simulation injects no faults. During that period, members skip heartbeats
     /// to save CPU time.
-    pub(crate) fn set_fault_free_period(&mut self, is_idle: bool, now: Duration) {
-        if std::mem::replace(&mut self.ticks.is_idle, is_idle) && !is_idle {
+    pub(crate) fn set_fault_free_period(&mut self, is_fault_free: bool, now: Duration) {
+        if std::mem::replace(&mut self.ticks.is_idle, is_fault_free) && !is_fault_free {
             self.ticks.skip_due_ticks(now);
             self.ticks.restart_quiet_period(now);
             self.ticks.leader_seen_at = now;
@@ -173,10 +173,10 @@ impl Member {
         }
     }
 
-    /// Whether Raft should receive the tick scheduled for `at`. Raft's clock is paused while the simulator skips
+    /// Whether Raft should receive the tick scheduled for `tick_time`. Raft's clock is paused while the simulator skips
     /// heartbeats to save CPU time. Otherwise, followers would miss the heartbeats and start an election.
-    pub(super) fn should_tick_raft(&self, at: Duration) -> bool {
-        (at > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(at)
+    pub(super) fn should_tick_raft(&self, tick_time: Duration) -> bool {
+        (tick_time > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(tick_time)
     }
 
     /// Predicts whether a linearizable read would get its read index without delay. On the leader, this needs

@@ -46,7 +46,7 @@ pub(super) async fn keep_peer_stream_open(
     server: Arc<Server>,
     peer: u64,
     mut urls: watch::Receiver<Vec<Url>>,
-    dial_in: Arc<Notify>,
+    dialled_by_peer: Arc<Notify>,
 ) {
     let mut last_logged = None;
     let known = urls.clone();
@@ -58,7 +58,7 @@ pub(super) async fn keep_peer_stream_open(
                 urls.get(attempt % urls.len().max(1)).cloned()
             };
             let ended = match &url {
-                Some(url) => run_stream_once(&server, peer, url, &dial_in).await,
+                Some(url) => run_stream_once(&server, peer, url, &dialled_by_peer).await,
                 None => StreamEndReason::Rejected,
             };
             server.with_member_mut(|member, now| member.on_peer_disconnected(peer, now));
@@ -90,7 +90,7 @@ async fn run_stream_once(
     server: &Arc<Server>,
     peer: u64,
     url: &Url,
-    dial_in: &Notify,
+    dialled_by_peer: &Notify,
 ) -> StreamEndReason {
     let mut request = server.peers().build_request(PeerOperation::Stream, peer);
     let limit = server.with_member(|member| {
@@ -102,8 +102,8 @@ async fn run_stream_once(
             Some(PeerResponse::Streaming) => {
                 let kind = tokio::select! {
                     biased;
-                    kind = receive_messages(server, peer, &reply, stream, dial_in) => kind,
-                    () = run_outbound_pipeline(server, peer, url, dial_in) => io::ErrorKind::Other,
+                    kind = receive_messages(server, peer, &reply, stream, dialled_by_peer) => kind,
+                    () = run_outbound_pipeline(server, peer, url, dialled_by_peer) => io::ErrorKind::Other,
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
@@ -121,9 +121,9 @@ async fn run_stream_once(
 ///
 /// Normally `peer` dials this member to receive the messages. That can fail, for example if `peer` has a stale address.
 /// etcd calls the fallback the "pipeline".
-async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dial_in: &Notify) {
+async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dialled_by_peer: &Notify) {
     if !server.peers().has_outgoing_stream(peer)
-        && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dial_in.notified()).await.is_err()
+        && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dialled_by_peer.notified()).await.is_err()
     {
         while !server.peers().has_outgoing_stream(peer) {
             let request = server.peers().build_request(PeerOperation::Pipeline, peer);
@@ -147,7 +147,7 @@ async fn receive_messages(
     peer: u64,
     reply: &EncodedPeerResponse,
     stream: Stream,
-    dial_in: &Notify,
+    dialled_by_peer: &Notify,
 ) -> io::ErrorKind {
     let version = reply.version.parse().unwrap_or(Version::new(0, 0, 0));
     server.with_member_mut(|member, now| member.on_peer_connected(peer, version, now));
@@ -161,7 +161,7 @@ async fn receive_messages(
                 Ok(body) => body,
                 Err(error) => return error.kind(),
             },
-            () = wait_until_stream_stale(dial_in) => return io::ErrorKind::TimedOut,
+            () = wait_until_stream_stale(dialled_by_peer) => return io::ErrorKind::TimedOut,
         };
         if body.is_empty() {
             continue;
@@ -178,26 +178,26 @@ async fn receive_messages(
 ///
 /// The wait ends when TCP keepalive times out. It ends early if the peer dials this member, which suggests that the
 /// peer has restarted.
-async fn wait_until_stream_stale(dial_in: &Notify) {
+async fn wait_until_stream_stale(dialled_by_peer: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait. Real etcd always waits for the timeout, and meanwhile gets
     // the restarted peer's messages over a fallback connection (the "pipeline").
-    let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dial_in.notified()).await;
+    let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dialled_by_peer.notified()).await;
 }
 
 /// Logs why a stream ended, unless the reason is the same as last time.
 fn log_stream_end(
     process: &Process,
     peer: u64,
-    ended: &StreamEndReason,
-    last: &mut Option<StreamEndReason>,
+    reason: &StreamEndReason,
+    last_logged: &mut Option<StreamEndReason>,
 ) {
-    if last.as_ref() == Some(ended) {
+    if last_logged.as_ref() == Some(reason) {
         return;
     }
-    *last = Some(ended.clone());
+    *last_logged = Some(reason.clone());
     let peer = format!("{peer:x}");
-    match ended {
+    match reason {
         StreamEndReason::OtherCluster => {
             let message = "request sent was ignored by remote peer due to cluster ID mismatch";
             process.log(LogLevel::Warn, message, &[("remote-peer-id", &peer)]);
@@ -229,9 +229,9 @@ pub(super) async fn open_stream(
     process: &Process,
     url: &Url,
     request: &PeerRequest,
-    limit: Duration,
+    dial_timeout: Duration,
 ) -> io::Result<(Stream, EncodedPeerResponse)> {
-    let mut stream = timeout(limit, process.connect_to_peer(url)).await??;
+    let mut stream = timeout(dial_timeout, process.connect_to_peer(url)).await??;
     let exchange = async {
         write_message(&mut stream, request).await?;
         read_message(&mut stream).await

@@ -149,9 +149,9 @@ impl Peers {
     pub(super) async fn send_request(
         &self,
         peer: u64,
-        kind: PeerOperation,
+        operation: PeerOperation,
     ) -> Option<PeerResponse> {
-        let request = self.build_request(kind, peer);
+        let request = self.build_request(operation, peer);
         for url in self.urls_of(peer) {
             if let Ok(reply) = send_to_url(&self.process, &url, &request, self.dial_timeout).await {
                 return reply.response();

@@ -238,8 +238,8 @@ pub(crate) async fn write_message(
     write_frame(stream, &message.encode_to_vec()).await
 }
 
-fn malformed_data_error(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("peer sent {what}"))
+fn malformed_data_error(description: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("peer sent {description}"))
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ async fn run_snapshot_transfer(server: Arc<Server>, message: Message, size: u64)
     }
 }
 
-async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io::Result<()> {
+async fn send_snapshot(server: &Arc<Server>, message: &Message, size_bytes: u64) -> io::Result<()> {
     let peers = server.peers();
     let request = peers.build_request(PeerOperation::Snapshot, message.to);
     let limit = server.with_member(|member| member.config().peer_dial_timeout());
@@ -69,7 +69,7 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size: u64) -> io
     if reply.response() != Some(PeerResponse::Streaming) {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    let mut left = size;
+    let mut left = size_bytes;
     while left > 0 {
         let bandwidth = server.process().bandwidth().max(CHUNKS_PER_SECOND);
         let chunk = left.min(bandwidth / CHUNKS_PER_SECOND);

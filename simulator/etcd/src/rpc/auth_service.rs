@@ -79,16 +79,16 @@ impl GrpcApi {
     /// service reports auth errors with the code `Unknown`.
     pub(super) fn map_maintenance_auth_error(
         &self,
-        checked: Result<(), Failure>,
+        auth_result: Result<(), Failure>,
     ) -> Result<(), Status> {
         let translates =
             |member: &super::Member| member.quirks().translates_refusals_in_maintenance;
-        match checked {
+        match auth_result {
             Err(Failure::Access(failure)) if !self.server.with_member(translates) => {
                 let message = failure.to_string().replace("etcdserver: ", "auth: ");
                 Err(Status::new(Code::Unknown, message))
             }
-            checked => Ok(checked?),
+            auth_result => Ok(auth_result?),
         }
     }
 

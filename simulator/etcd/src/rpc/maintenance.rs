@@ -227,11 +227,11 @@ fn status_response(member: &Member) -> PbStatusResponse {
 }
 
 /// Formats an alarm in Go's protobuf text format, such as `memberID:1 alarm:NOSPACE`. Omits a member ID of 0. Puts
-/// `between` between the two fields, and `after` at the end.
-fn format_alarm(alarm: &PbAlarmMember, (between, after): (&str, &str)) -> String {
+/// `separator` between the two fields, and `suffix` at the end.
+fn format_alarm(alarm: &PbAlarmMember, (separator, suffix): (&str, &str)) -> String {
     let kind = if alarm.alarm == ALARM_NO_SPACE { "NOSPACE" } else { "CORRUPT" };
     match alarm.member_id {
-        0 => format!("alarm:{kind}{after}"),
-        id => format!("memberID:{id}{between}alarm:{kind}{after}"),
+        0 => format!("alarm:{kind}{suffix}"),
+        id => format!("memberID:{id}{separator}alarm:{kind}{suffix}"),
     }
 }

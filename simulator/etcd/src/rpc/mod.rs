@@ -121,14 +121,14 @@ impl GrpcApi {
         self.server.with_member(|member| Some(response_header(member)))
     }
 
-    /// Returns the response header for a write, with the revision at which the write was applied. If `applied` is
-    /// `None`, uses the store's current revision.
+    /// Returns the response header for a write, with the revision at which the write was applied. If `applied_header`
+    /// is `None`, uses the store's current revision.
     fn header_with_applied_revision(
         &self,
-        applied: Option<PbResponseHeader>,
+        applied_header: Option<PbResponseHeader>,
     ) -> Option<PbResponseHeader> {
         self.server.with_member(|member| {
-            let revision = applied.map_or(member.state().store.revision(), |it| it.revision);
+            let revision = applied_header.map_or(member.state().store.revision(), |it| it.revision);
             Some(PbResponseHeader { revision, ..response_header(member) })
         })
     }

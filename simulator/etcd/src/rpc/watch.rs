@@ -155,16 +155,16 @@ impl WatchSession {
     }
 
     /// Validates a request to create a watch. Returns etcd's error text if the request is invalid, or else `None`.
-    fn invalid_watch_reason(&self, id: i64, span: &KeyRange, from: i64) -> Option<String> {
-        if id != 0 && self.watchers.contains_key(&id) {
+    fn invalid_watch_reason(&self, watch_id: i64, key_range: &KeyRange, start_revision: i64) -> Option<String> {
+        if watch_id != 0 && self.watchers.contains_key(&watch_id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }
-        if span.is_empty() {
+        if key_range.is_empty() {
             return Some("mvcc: watcher range is empty".to_owned());
         }
         let refuses =
             self.server().with_member(|member| member.quirks().no_watch_before_the_beginning);
-        (from < 0 && refuses).then(|| Failure::Compacted.to_string())
+        (start_revision < 0 && refuses).then(|| Failure::Compacted.to_string())
     }
 
     async fn reject_watch_request(&self, cancel_reason: String) -> Result<(), StreamClosed> {
@@ -222,8 +222,8 @@ impl WatchSession {
 
     /// Sends a watcher the events that it has not received yet. Cancels the watcher if the next revision that it needs
     /// has been compacted.
-    async fn send_events(&mut self, id: i64) -> Result<(), StreamClosed> {
-        let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
+    async fn send_events(&mut self, watch_id: i64) -> Result<(), StreamClosed> {
+        let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };
         let (events, now, compacted) = self.api.server.with_member(|member| {
             let store = &member.state().store;
             let events =
@@ -231,9 +231,9 @@ impl WatchSession {
             (events, store.revision(), store.compacted())
         });
         if watcher.next_revision < compacted {
-            self.watchers.remove(&id);
+            self.watchers.remove(&watch_id);
             let response =
-                PbWatchResponse { canceled: true, compact_revision: compacted, ..new_response(id) };
+                PbWatchResponse { canceled: true, compact_revision: compacted, ..new_response(watch_id) };
             return self.send_response(response).await;
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);
@@ -245,7 +245,7 @@ impl WatchSession {
         if let Some(is_idle) = &mut watcher.progress {
             *is_idle = false;
         }
-        self.send_response(PbWatchResponse { events, ..new_response(id) }).await
+        self.send_response(PbWatchResponse { events, ..new_response(watch_id) }).await
     }
 
     async fn send_response(&self, mut response: PbWatchResponse) -> Result<(), StreamClosed> {

@@ -55,14 +55,14 @@ impl Server {
         }
     }
 
-    /// Runs auto-compaction in periodic mode: the leader regularly compacts the history that is older than `period`.
-    async fn run_periodic_compaction(self: Arc<Self>, period: Duration) {
-        // Sample the revision ten times per `period`, and at least every 6 minutes. The oldest sample kept is one
-        // `period` old, and is the revision to compact to.
-        let interval = period.min(HOUR);
+    /// Runs auto-compaction in periodic mode: the leader regularly compacts the history that is older than `retention`.
+    async fn run_periodic_compaction(self: Arc<Self>, retention: Duration) {
+        // Sample the revision ten times per `retention`, and at least every 6 minutes. The oldest sample kept is one
+        // `retention` old, and is the revision to compact to.
+        let interval = retention.min(HOUR);
         let pause = interval / 10;
-        let max_samples = period.as_nanos() / pause.as_nanos().max(1) + 1;
-        let (mut revisions, mut due_after) = (VecDeque::new(), period);
+        let max_samples = retention.as_nanos() / pause.as_nanos().max(1) + 1;
+        let (mut revisions, mut due_after) = (VecDeque::new(), retention);
         let mut last = Instant::now();
         loop {
             revisions.push_back(self.with_member(|member| member.state().store.revision()));
@@ -80,11 +80,11 @@ impl Server {
         }
     }
 
-    async fn run_compaction_by_revision(self: Arc<Self>, kept: i64) {
+    async fn run_compaction_by_revision(self: Arc<Self>, retained_revisions: i64) {
         let mut last = 0;
         loop {
             sleep(REVISION_COMPACTION_INTERVAL).await;
-            let revision = self.with_member(|member| member.state().store.revision()) - kept;
+            let revision = self.with_member(|member| member.state().store.revision()) - retained_revisions;
             let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
             if is_due && self.replicate_compaction(revision).await {
                 last = revision;
@@ -175,18 +175,18 @@ impl Server {
 fn choose_members_for_corrupt_alarm(
     attribution: CorruptionAttribution,
     leader: u64,
-    by_hash: BTreeMap<u32, Vec<u64>>,
-    size: usize,
+    members_by_hash: BTreeMap<u32, Vec<u64>>,
+    cluster_size: usize,
 ) -> Vec<u64> {
     let is_healthy = |ids: &Vec<u64>| match attribution {
         CorruptionAttribution::WhoDiffersFromTheLeader => ids.contains(&leader),
         CorruptionAttribution::Nobody => false,
-        CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(size),
+        CorruptionAttribution::WhoDiffersFromAMajority => ids.len() >= quorum(cluster_size),
     };
-    if !by_hash.values().any(is_healthy) {
+    if !members_by_hash.values().any(is_healthy) {
         return vec![0];
     }
-    let peers = by_hash.into_values().filter(|ids| !is_healthy(ids)).flatten();
+    let peers = members_by_hash.into_values().filter(|ids| !is_healthy(ids)).flatten();
     match attribution {
         CorruptionAttribution::WhoDiffersFromTheLeader => peers.min().into_iter().collect(),
         _ => peers.collect(),

@@ -247,8 +247,8 @@ impl Server {
         }
     }
 
-    fn handle_member_termination(self: &Arc<Self>, end: MemberExitReason) {
-        match end {
+    fn handle_member_termination(self: &Arc<Self>, reason: MemberExitReason) {
+        match reason {
             MemberExitReason::Removed => {
                 let error = "the member has been permanently removed from the cluster";
                 self.process.log(LogLevel::Warn, "server error", &[("error", error)]);

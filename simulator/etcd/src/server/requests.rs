@@ -182,18 +182,18 @@ impl Server {
         Instant::now() + self.with_member(|member| member.config().request_timeout())
     }
 
-    /// Sends a request to the leader, and retries until it gets a usable response or times out. `accept` converts a
-    /// response to the result, or returns `None` to retry.
+    /// Sends a request to the leader, and retries until it gets a usable response or times out. `parse_response`
+    /// converts a response to the result, or returns `None` to retry.
     async fn forward_to_leader<T>(
         &self,
-        kind: PeerOperation,
-        accept: fn(PeerResponse) -> Option<Result<T, Failure>>,
+        operation: PeerOperation,
+        parse_response: fn(PeerResponse) -> Option<Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let deadline = self.request_deadline();
         loop {
             let leader = self.wait_for_leader(deadline).await?;
-            let response = timeout_at(deadline, self.peers.send_request(leader, kind)).await;
-            if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(accept) {
+            let response = timeout_at(deadline, self.peers.send_request(leader, operation)).await;
+            if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(parse_response) {
                 return result;
             }
             let pause = timeout_at(deadline, sleep(FORWARD_RETRY_DELAY));
