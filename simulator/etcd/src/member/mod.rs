@@ -47,7 +47,7 @@ pub(super) struct Member {
     raft: RaftNode,
     state: ReplicatedState,
     applied: u64,
-    /// The index of the last log entry replayed at startup. The metrics report it as the applied index. Becomes `None`
+    /// The commit index that was on disk at startup. The metrics report it as the applied index. Becomes `None`
     /// when the member next applies an entry or installs a snapshot.
     replayed: Option<u64>,
     snapshot_at: u64,

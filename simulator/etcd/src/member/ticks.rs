@@ -1,8 +1,8 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
 //! The leader skips heartbeats in two cases:
-//! - The cluster is *quiet*: it exchanges only heartbeats, reads and writes. The leader sends every fifth heartbeat. To
-//!   compensate, followers extend their election timeout by half of the added gap (200 ms by default).
+//! - The cluster is *stable*: it exchanges only heartbeats, reads and writes. The leader sends every fifth heartbeat.
+//!   To compensate, followers extend their election timeout by half of the added gap (200 ms by default).
 //! - The simulation is *idle*: it has declared a period without faults. The leader sends no heartbeats at all.
 //!
 //! In both cases, followers still notice immediately if the leader's process dies.

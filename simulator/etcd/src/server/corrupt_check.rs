@@ -2,7 +2,7 @@
 //! `server/etcdserver/corrupt.go`).
 //!
 //! The leader compares each peer's hash with its own, and assumes that its own is correct. A corrupt leader therefore
-//! blames a healthy follower. Unlike the compact hash check, this check never uses a majority vote, in any etcd release.
+//! blames a healthy follower. Unlike the compact hash check, this check never uses a majority vote, in any release.
 
 use std::{sync::Arc, time::Duration};
 
