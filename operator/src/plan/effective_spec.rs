@@ -1,13 +1,14 @@
 //! Chooses the spec that the pod template and the members' configuration are rendered from.
 //!
 //! A spec edit that needs restarts is *pending* until the maintenance window opens. A minor upgrade also waits for its
-//! backup. Meanwhile the StatefulSet and the ConfigMap keep the *applied* settings, so an evicted pod returns
-//! unchanged. A pending edit that may repair a broken member is applied at once, but the etcd version still waits.
+//! backup, and for the removal of external members. Meanwhile the StatefulSet and the ConfigMap keep the *applied*
+//! settings, so an evicted pod returns unchanged. A pending edit that may repair a broken member is applied at once,
+//! but the etcd version still waits.
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    membership::data_loss,
+    membership::{data_loss, external_members},
     pods::{fence, lost_ca, maintenance},
     restore::in_place,
 };
@@ -35,7 +36,7 @@ pub(crate) enum EffectiveSpec {
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
     let held = release_before_version_change(desired, observed).filter(|running| {
-        is_outside_window || awaits_upgrade_backup(desired, observed, running.version)
+        is_outside_window || awaits_upgrade_backup(desired, observed, running.version) || external_members::runs_other_minor_version(desired, observed)
     });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
     let waits = is_outside_window || held.is_some();

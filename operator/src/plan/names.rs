@@ -34,7 +34,7 @@ variant_names! {
     VolumeReplacement,
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
-    BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses,
+    BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses, RemovalBeforeRollout,
 }
 
 /// Defines a constant for each rule outside `RULES`, and lists them for [`rule_names`](super::rule_names).

@@ -41,6 +41,7 @@ pub(crate) fn pending_approvals(plan: &Plan) -> Vec<PendingApproval> {
         | Waiting::OthersStay { .. }
         | Waiting::OtherMembers { .. }
         | Waiting::BackupBeforeRemoval { .. }
+        | Waiting::RemovalBeforeRollout { .. }
         | Waiting::VoterUnhealthy { .. } => {
             plan.approvals.iter().map(|it| (it.annotation, Some(it.value.clone()))).collect()
         }

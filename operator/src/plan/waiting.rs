@@ -139,6 +139,9 @@ pub enum Waiting {
     LoginRequired,
     /// The API server rejected a write that the spec requires.
     KubernetesRefuses { what: String, why: String },
+    /// A rollout waits for the removal of the external `members`, whose minor version differs from the spec's.
+    /// `command` approves that removal, and is `None` if a removal is already approved.
+    RemovalBeforeRollout { members: String, command: Option<String> },
 }
 
 /// The category of a wait, which decides how it is reported in the conditions.
@@ -303,6 +306,18 @@ impl Waiting {
                 );
                 ("RollingOut", Step, message)
             }
+            Self::RemovalBeforeRollout { members, command } => (
+                "RollingOut",
+                Step,
+                message!(
+                    "the rollout waits until the external members ({members}) are removed, because \
+                     their minor version differs from spec.version{}",
+                    format_if_present(command, |command| format!(
+                        ". Point clients at this cluster, make sure that the external members will \
+                         not be restarted, then remove them: {command}"
+                    ))
+                ),
+            ),
             Self::Defragmentation { member, why } => (
                 "DefragmentationPending",
                 Step,

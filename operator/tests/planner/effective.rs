@@ -1,7 +1,7 @@
 //! Tests which spec new pods get while an edit is pending, and which pending changes a repair may apply.
 
 use operator::{
-    api::Maintenance,
+    api::{Maintenance, MemberStatus},
     cluster::desired::RestoreSource,
     observe::{BackupsView, Observed, PreRestoreBackup, RestoreView},
     plan::{Action, RestartReason, audit::audit, plan},
@@ -178,4 +178,36 @@ fn a_pod_on_a_deleted_pvc_does_not_get_the_image_of_an_upgrade_that_waits() {
     let pod = observed.pods.get_mut(&2).expect("a pod");
     (pod.image, pod.template) = (Some(applied), Some("earlier".to_owned()));
     assert_eq!(plan(&desired, &observed, NOW).action, None);
+}
+
+/// Builds a cluster that has joined an external 3.5 member, and whose spec asks for 3.6.
+fn upgraded_during_a_join() -> (Desired, Observed) {
+    let (mut desired, mut observed) = with_pending_edit(&format!("{HEALTHY_CLUSTER}\n other etcd0 voter"));
+    (desired.version, desired.maintenance) = ("3.6.16".parse().expect("a version"), None);
+    observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
+    (desired, observed)
+}
+
+#[test]
+fn a_recreated_pod_keeps_its_minor_version_while_external_members_remain() {
+    let mut cluster = upgraded_during_a_join();
+    assert!(keeps_template(&cluster));
+
+    cluster.1.others.answers.clear();
+    let version = Some("3.5.26".to_owned());
+    cluster.1.status.members.push(MemberStatus { name: "etcd0".to_owned(), version, ..MemberStatus::default() });
+    assert!(keeps_template(&cluster), "the external member is only unreachable");
+
+    cluster.1.status.members.pop();
+    assert!(!keeps_template(&cluster));
+}
+
+#[test]
+fn a_rollout_that_waits_for_external_members_says_how_to_remove_them() {
+    let (desired, observed) = upgraded_during_a_join();
+    let plan = plan(&desired, &observed, NOW);
+    assert_eq!(plan.approvals[0].value, "5f3e1c00/e0");
+    let waiting = plan.waiting.expect("a reason");
+    assert_eq!(waiting.reason(), "RollingOut");
+    assert!(waiting.to_string().contains("remove-members=5f3e1c00/e0"), "{waiting}");
 }

@@ -10,7 +10,7 @@ use super::{
     external_removal::{removal_command, voter_removal_approval},
     removal_backup, steps,
 };
-use crate::{
+use crate::{validate::Desired,
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::Observed,
@@ -122,20 +122,30 @@ pub(in crate::plan) fn have_externals_rebootstrapped(
 
 /// Returns a reason to delay a version change while an external member's minor version differs from the spec's. The
 /// cluster would otherwise run two minor versions, and members on the older version could no longer restart.
-pub(in crate::plan) fn version_change_blocker(cluster: &Cluster<'_>) -> Option<String> {
-    let target = cluster.desired.version;
-    let reports = cluster.others.iter().filter_map(|it| cluster.observed.report_by_id(it.id));
-    let mut versions = reports.filter_map(|it| it.version.parse().ok());
-    let differs =
-        versions.any(|it| target.is_later_minor_than(it) || it.is_later_minor_than(target));
-    let names = differs.then(|| external_member_names(cluster))?;
-    Some(format!("the external members ({names}) have been removed"))
+pub(in crate::plan) fn wait_if_minor_version_differs(cluster: &Cluster<'_>) -> Option<Waiting> {
+    let is_blocked = !cluster.others.is_empty() && runs_other_minor_version(cluster.desired, cluster.observed);
+    is_blocked.then(|| Waiting::RemovalBeforeRollout {
+        members: external_member_names(cluster),
+        command: (!is_any_removal_approved(cluster)).then(|| removal_command(cluster, &cluster.others)),
+    })
+}
+
+/// Whether an external member's minor version differs from the spec's. The versions in the status count too, so that
+/// the result does not change while the external members are unreachable.
+pub(in crate::plan) fn runs_other_minor_version(desired: &Desired, observed: &Observed) -> bool {
+    let recorded = observed.recorded_external_members(&desired.identity).filter_map(|it| it.version.as_ref());
+    let reported = observed.others.reports().map(|it| &it.version);
+    let mut versions = recorded.chain(reported).filter_map(|it| it.parse().ok());
+    versions.any(|it| desired.version.is_later_minor_than(it) || it.is_later_minor_than(desired.version))
+}
+
+fn is_any_removal_approved(cluster: &Cluster<'_>) -> bool {
+    cluster.others.iter().any(|it| cluster.observed.others.dismissed.contains(&it.id))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.
 pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
-    let named = &cluster.observed.others.dismissed;
-    if cluster.others.is_empty() || cluster.others.iter().any(|it| named.contains(&it.id)) {
+    if cluster.others.is_empty() || is_any_removal_approved(cluster) {
         return RuleOutcome::Settled;
     }
     let (others, word) =

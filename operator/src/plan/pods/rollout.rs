@@ -161,12 +161,11 @@ pub(in crate::plan) fn restart_next_outdated_member(
     }
     let wait = |why| RuleOutcome::Wait(rollout_wait_reason(cluster, outdated.len(), ordinal, why));
     if !is_asked(&(ordinal, member)) {
-        let what = describe_rollout(template::version_change(desired, cluster.observed).as_ref());
-        if let Some(waiting) = maintenance::wait_for_window(desired, cluster.observed, now, what) {
+        if let Some(waiting) = wait_before_rollout(cluster, now) {
             return RuleOutcome::Wait(waiting);
         }
-        if let Some(why) = rollout_start_blocker(cluster) {
-            return wait(why);
+        if let Some(ahead) = &cluster.observed.release_waits {
+            return wait(format!("this cluster has its turn after the operator upgrade ({ahead})"));
         }
     }
     // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
@@ -194,16 +193,11 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns why a rollout cannot start yet. There are two reasons:
-/// - After an operator upgrade, clusters are restarted in turn, and this cluster's turn has not come.
-/// - External members block a change of the etcd version.
-fn rollout_start_blocker(cluster: &Cluster<'_>) -> Option<String> {
-    let ahead = cluster.observed.release_waits.as_ref();
-    let ahead = ahead.map(|ahead| {
-        format!("the rollout of the new operator release reaches this cluster. The rollout is \
-            waiting because {ahead}")
-    });
-    ahead.or_else(|| external_members::version_change_blocker(cluster))
+/// Returns why a rollout cannot start: the maintenance window is closed, or external members must be removed first.
+fn wait_before_rollout(cluster: &Cluster<'_>, now: Timestamp) -> Option<Waiting> {
+    let what = describe_rollout(template::version_change(cluster.desired, cluster.observed).as_ref());
+    maintenance::wait_for_window(cluster.desired, cluster.observed, now, what)
+        .or_else(|| external_members::wait_if_minor_version_differs(cluster))
 }
 
 pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
