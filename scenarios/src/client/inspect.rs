@@ -1,5 +1,7 @@
 //! Reads a cluster's Kubernetes objects, disks and backup store, for checks in randomly generated scenarios.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use chaos::{observation::ObservedPod, targeting::FaultVictim, world::read_in_memory_files};
 use kube::api::ListParams;
@@ -7,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     CONFIG_MAPS, DISRUPTION_BUDGETS, KubeErrorContext, SERVICES, STATEFUL_SETS, User, UserResult,
-    manual_edits::{GroupVersionKindPlural, PODS},
+    manual_edits::{GroupVersionKindPlural, PODS, PVCS},
 };
 use crate::oracles::objects::FlattenedObjects;
 
@@ -15,6 +17,13 @@ const NETWORK_POLICIES: GroupVersionKindPlural =
     ("networking.k8s.io", "v1", "NetworkPolicy", "networkpolicies");
 
 impl User {
+    /// Returns the distinct sizes that the PVCs of the EtcdCluster `name` request.
+    pub(crate) async fn read_pvc_sizes(&self, name: &str) -> UserResult<BTreeSet<String>> {
+        let params = ListParams::default().labels(&format!("app.kubernetes.io/instance={name}"));
+        let claims = self.namespaced_dynamic_api(PVCS).list(&params).await.context("list PVCs")?;
+        Ok(claims.iter().map(|it| it.data["spec"]["resources"]["requests"]["storage"].to_string()).collect())
+    }
+
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
     /// keyed by object and JSON path.
     pub(crate) async fn read_object_settings(

@@ -1,6 +1,6 @@
 //! Checks the final expectations of an unscripted (randomly generated) scenario; see [`Oracle`].
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use chaos::{Observation, json_path, observation::ObservedCluster};
 use operator::cluster::identity::RESTORE_ANNOTATION;
@@ -279,13 +279,19 @@ impl ScenarioRun<'_> {
         self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
     }
 
+    /// Reads everything that a spec edit can change. A larger `storage.size` may change nothing but the PVCs.
+    async fn read_applied_settings(&mut self, cluster: &Value) -> Result<(BTreeSet<String>, FlattenedObjects), RunFailure> {
+        let sizes = self.with_api_retries(async |user, it| user.read_pvc_sizes(&it.name).await).await?;
+        Ok((sizes, self.read_owned_objects(cluster).await?))
+    }
+
     async fn check_patch_has_effect(
         &mut self,
         expectation: &Expectation,
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.read_owned_objects(&cluster).await?;
+        let before = self.read_applied_settings(&cluster).await?;
         let what = format!("user: patch the spec with {patch}");
         self.add_timeline_entry(TimelineEntrySource::User, what);
         self.record_resize();
@@ -293,7 +299,7 @@ impl ScenarioRun<'_> {
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.read_owned_objects(&cluster).await? != before {
+            Ok(match is_rejected || run.read_applied_settings(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "the operator neither applied nor rejected the change to {}",
