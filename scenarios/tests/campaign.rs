@@ -211,7 +211,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     }
     let (text, code) = run_scenarios(root, "merge shards --shrink-for 2s");
     assert_eq!((text.matches("reproduce:").count(), code), (1, Some(1)), "{text}");
-    assert!(text.ends_with("2 of 2 runs failed, 1 cause, 2 of 2 shards merged\n"), "{text}");
+    assert!(text.ends_with("2 of 2 runs failed, 1 distinct cause, 2 of 2 shards merged\n"), "{text}");
     let report = parse_json(&read_file(root, "merged/report.json"));
     assert_eq!(report["causes"][0]["seeds"], json!([1, 2]));
     let failed = report["failed"].as_array().expect("a list");
@@ -237,7 +237,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
         &format!("known to fail: \"bug 7\"\n{CREATE_CLUSTER_SCENARIO}  wait 10s\n"),
     );
     let (text, code) = run_scenarios(root, "merge shards");
-    assert!(code == Some(0) && text.contains("runs failed, 2 with a known cause"), "{text}");
+    assert!(code == Some(0) && text.contains("runs failed, not counting 2 that failed with a known cause"), "{text}");
 }
 
 #[test]

@@ -51,15 +51,15 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
     );
     assert!(run_mutation(path, "stage second", "./main 2 3 1\n./main 1 3 0\n").status.success());
     let report = run_mutation(path, "report", "").stdout;
-    let expected = "  0 main.rs:4: `size != 0` is always false
+    let expected = "mutant 0 at main.rs:4: `size != 0` is forced to false
     caught by first: ./main 2 3 1
-  1 main.rs:4: `size != 0` is always true
+mutant 1 at main.rs:4: `size != 0` is forced to true
     survived, because the mutation never took effect. The condition was not evaluated, or already had the forced value
-  2 main.rs:4: `healthy > size / 2` is always false
+mutant 2 at main.rs:4: `healthy > size / 2` is forced to false
     caught by first: ./main 2 3 1
-  3 main.rs:4: `healthy > size / 2` is always true
+mutant 3 at main.rs:4: `healthy > size / 2` is forced to true
     caught by second: ./main 1 3 0
-4 of 4 mutants sampled
+4 of 4 possible mutants were sampled for testing
 2 caught by first
 1 caught by second
 1 survived
@@ -71,8 +71,8 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
 fn a_stage_that_cannot_decide_and_a_second_instrumentation_are_errors() {
     let directory = instrumented_directory();
     for (arguments, input, message) in [
-        ("stage broken", "false\n", "no command passes"),
-        ("stage unbuilt", "true\n", "no command reaches a mutant"),
+        ("stage broken", "false\n", "all test commands fail"),
+        ("stage unbuilt", "true\n", "no mutation would affect any test command"),
         ("stage killed", "kill -9 $$\n", "was killed"),
         (INSTRUMENT_ARGS, "", "instrumented already"),
     ] {
