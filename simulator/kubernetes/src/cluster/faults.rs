@@ -232,17 +232,17 @@ impl FaultTable {
         .is_some()
     }
 
-    /// Wraps a watch stream so that current and future faults affect it. `from` is the revision after which the watch
+    /// Wraps a watch stream so that current and future faults affect it. `start_revision` is the revision after which the watch
     /// starts, or `None` if it sets `sendInitialEvents`.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,
-        from: Option<u64>,
+        start_revision: Option<u64>,
         events: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Bytes> {
         let older_faults = self.0.borrow().len();
         let (table, call) = (self.clone(), call.clone());
-        let watch = FaultyWatch { table, call, from, older_faults, events };
+        let watch = FaultyWatch { table, call, from: start_revision, older_faults, events };
         let lines = stream::unfold(Some(watch), |watch| async {
             let mut watch = watch?;
             Some(match watch.next_lines().await? {

@@ -54,13 +54,13 @@ impl Cluster {
         })
     }
 
-    /// Waits until `condition` returns true. `what` completes the message "timed out waiting for".
+    /// Waits until `condition` returns true. `description` completes the message "timed out waiting for".
     ///
     /// # Errors
     /// On timeout.
     pub async fn wait_until(
         &self,
-        what: &str,
+        description: &str,
         mut condition: impl AsyncFnMut() -> bool,
     ) -> Result<(), ClusterError> {
         let mut changed = self.server.api.lock().subscribe_revisions();
@@ -69,10 +69,10 @@ impl Cluster {
                 let _ = timeout(POLL_INTERVAL, changed.changed()).await;
             }
         };
-        timeout(self.wait_timeout, waiting).await.map_err(|_| self.timeout_error(what, ""))
+        timeout(self.wait_timeout, waiting).await.map_err(|_| self.timeout_error(description, ""))
     }
 
-    fn timeout_error(&self, what: &str, state: &str) -> ClusterError {
+    fn timeout_error(&self, description: &str, state: &str) -> ClusterError {
         let mut details = state.to_owned();
         let denied = self.denied_requests();
         if !denied.is_empty() {
@@ -82,7 +82,7 @@ impl Cluster {
         for line in self.server.trace.lines_since(0) {
             details += &format!("\n  {:.3}s {}: {}", line.at.as_secs_f64(), line.who, line.what);
         }
-        ClusterError::Timeout { what: what.to_owned(), timeout: self.wait_timeout, details }
+        ClusterError::Timeout { what: description.to_owned(), timeout: self.wait_timeout, details }
     }
 }
 

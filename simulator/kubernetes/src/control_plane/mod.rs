@@ -215,8 +215,8 @@ impl ControlPlane {
     }
 
     /// Returns the log that the kubelet saved for a container that the runtime has removed.
-    pub(super) fn saved_log(&self, run: ContainerId) -> Option<Vec<String>> {
-        self.kubelets.saved_log(run)
+    pub(super) fn saved_log(&self, container: ContainerId) -> Option<Vec<String>> {
+        self.kubelets.saved_log(container)
     }
 
     /// Turns a node on or off, or injects a kubelet fault: the kubelet is down, or stops refreshing mounted files.
@@ -320,8 +320,8 @@ pub fn service_backend(
 
 fn build_control_loops(
     options: &ControlPlaneOptions,
-    silent: &Arc<Mutex<BTreeMap<String, Timestamp>>>,
-    deletes: &Arc<Mutex<Vec<String>>>,
+    down_node_heartbeats: &Arc<Mutex<BTreeMap<String, Timestamp>>>,
+    volumes_to_delete: &Arc<Mutex<Vec<String>>>,
 ) -> Vec<ControlLoop> {
     let manager = "kube-controller-manager";
     let timings = &options.timings;
@@ -335,11 +335,11 @@ fn build_control_loops(
     let mut loops = vec![
         entry(Box::new(ServiceAccountController), timings.controller),
         entry(Box::new(StatefulSetController), timings.controller),
-        entry(Box::new(VolumeBinder::new(timings, deletes)), timings.controller),
+        entry(Box::new(VolumeBinder::new(timings, volumes_to_delete)), timings.controller),
         entry(Box::new(VolumeProtectionController), timings.controller),
         entry(Box::new(EndpointsController), timings.endpoints),
         entry(Box::new(DisruptionController), timings.controller),
-        entry(Box::new(NodeLifecycleController::new(timings, silent)), timings.controller),
+        entry(Box::new(NodeLifecycleController::new(timings, down_node_heartbeats)), timings.controller),
         entry(Box::<GarbageCollector>::default(), timings.garbage),
         entry(Box::new(NamespaceController), timings.controller),
         entry(Box::new(ResourceQuotaController), timings.controller),
@@ -363,9 +363,9 @@ fn build_control_loops(
     loops
 }
 
-fn livelock_message(notes: &[TraceEntry], now: Timestamp) -> String {
+fn livelock_message(trace_entries: &[TraceEntry], now: Timestamp) -> String {
     let last: Vec<String> =
-        notes.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
+        trace_entries.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
     format!(
         "the simulated Kubernetes controllers are stuck in a loop at {now}. Their last actions, \
          newest first, were:\n  {}",

@@ -61,14 +61,14 @@ impl Machine {
     }
 }
 
-/// Returns the machines of a new cluster: `count` workers and an optional control plane node.
-pub(super) fn initial_machines(count: usize, places: ClusterTopology) -> Vec<Machine> {
+/// Returns the machines of a new cluster: `worker_count` workers and an optional control plane node.
+pub(super) fn initial_machines(worker_count: usize, topology: ClusterTopology) -> Vec<Machine> {
     let zone = |index: usize| ZONES[index % ZONES.len()].to_owned();
-    let workers = (0..count).map(|index| Machine {
-        zone: (places.volumes == VolumeTopology::Zone).then(|| zone(index)),
+    let workers = (0..worker_count).map(|index| Machine {
+        zone: (topology.volumes == VolumeTopology::Zone).then(|| zone(index)),
         ..Machine::worker(index + 1)
     });
-    let control_plane = places.control_plane.then(|| Machine {
+    let control_plane = topology.control_plane.then(|| Machine {
         name: "control-plane".to_owned(),
         ip: "172.18.0.254".to_owned(),
         zone: None,
@@ -96,7 +96,7 @@ pub(super) fn create_default_storage_class(
 /// Creates a machine's Node, with a ready status, and its Lease.
 pub(super) fn register_node(
     api: &mut ApiServer,
-    notes: &mut Vec<TraceEntry>,
+    trace_entries: &mut Vec<TraceEntry>,
     now: Timestamp,
     machine: &Machine,
     workers: WorkerOptions,
@@ -109,7 +109,7 @@ pub(super) fn register_node(
         ignore_already_exists(api.create(now, "kubelet", &LEASES, node_lease(&machine.name, now)));
     }
     ignore_already_exists(created);
-    notes.push(TraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
+    trace_entries.push(TraceEntry { who: machine.name.clone(), what: "joined".to_owned() });
 }
 
 /// Ignores `AlreadyExists`, so that a pre-populated API server keeps its objects. Panics on other errors.

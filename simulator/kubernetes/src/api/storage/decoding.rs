@@ -19,11 +19,11 @@ impl ApiServer {
     pub(crate) fn decode_request_object(
         &self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: &mut Value,
     ) -> ApiResult<Vec<String>> {
-        let go_type = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind);
-        let decoded = match (self.registry.find_crd_version(r), go_type) {
+        let go_type = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind);
+        let decoded = match (self.registry.find_crd_version(resource), go_type) {
             (Some(version), _) => {
                 metadata::metadata_mut(object);
                 decode_metadata(object).map(|mut unknown| {
@@ -35,7 +35,7 @@ impl ApiServer {
             (None, Some(of)) => normalize_as_go_type(object, of),
             (None, None) => Ok(Vec::new()),
         };
-        let unknown = decoded.map_err(|error| decoding_failed_error(r, &error.to_string()))?;
+        let unknown = decoded.map_err(|error| decoding_failed_error(resource, &error.to_string()))?;
         let below_unknown = |path: &str| {
             let mut rests = unknown.iter().filter_map(|parent| path.strip_prefix(parent.as_str()));
             rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
@@ -49,15 +49,15 @@ impl ApiServer {
             FieldValidation::Warn => Ok(warnings),
             FieldValidation::Strict if warnings.is_empty() => Ok(warnings),
             FieldValidation::Strict => Err(decoding_failed_error(
-                r,
+                resource,
                 &format!("strict decoding error: {}", warnings.join(", ")),
             )),
         }
     }
 }
 
-fn decoding_failed_error(r: &Resource, why: &str) -> ApiError {
-    let Resource { kind, version, .. } = r;
-    let message = format!("{kind} in version {version:?} cannot be handled as a {kind}: {why}");
+fn decoding_failed_error(resource: &Resource, reason: &str) -> ApiError {
+    let Resource { kind, version, .. } = resource;
+    let message = format!("{kind} in version {version:?} cannot be handled as a {kind}: {reason}");
     ApiError::bad_request(message)
 }

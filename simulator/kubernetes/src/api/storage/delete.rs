@@ -55,12 +55,12 @@ impl ApiServer {
         &mut self,
         now: Timestamp,
         actor: &str,
-        r: &Resource,
+        resource: &Resource,
         namespace: &str,
         name: &str,
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
-        match self.delete_object(&WriteContext::new(now, actor), r, (namespace, name), options)? {
+        match self.delete_object(&WriteContext::new(now, actor), resource, (namespace, name), options)? {
             DeleteOutcome::Gone(object) | DeleteOutcome::Marked(object) => Ok(object),
         }
     }
@@ -68,42 +68,42 @@ impl ApiServer {
     pub(crate) fn delete_object(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         (namespace, name): (&str, &str),
         options: &DeleteOptions,
     ) -> ApiResult<DeleteOutcome> {
-        let live = Arc::clone(self.get_in_storage_version(r, namespace, name)?);
-        check_preconditions(r, &live, options)?;
-        if r.rules.undeletable.contains(&name) {
-            return Err(ApiError::forbidden(r, name, "this namespace may not be deleted"));
+        let live = Arc::clone(self.get_in_storage_version(resource, namespace, name)?);
+        check_preconditions(resource, &live, options)?;
+        if resource.rules.undeletable.contains(&name) {
+            return Err(ApiError::forbidden(resource, name, "this namespace may not be deleted"));
         }
         let mut object = (*live).clone();
-        let propagation = options.propagation.or_else(|| default_propagation(r, &live));
+        let propagation = options.propagation.or_else(|| default_propagation(resource, &live));
         set_propagation_finalizer(&mut object, propagation);
-        mark_for_deletion(writer.now, r, &mut object, options.grace_period_seconds);
-        let finished = can_be_removed(r, &object);
+        mark_for_deletion(writer.now, resource, &mut object, options.grace_period_seconds);
+        let finished = can_be_removed(resource, &object);
         // An object that is removed immediately is not marked first. Pods are the exception: their grace period is
         // always written.
-        let marked = if object == *live || (finished && r.rules.grace.is_none()) {
+        let marked = if object == *live || (finished && resource.rules.grace.is_none()) {
             live
         } else {
-            self.store_unless_dry_run(writer, r, object)
+            self.store_unless_dry_run(writer, resource, object)
         };
         if finished {
-            return Ok(DeleteOutcome::Gone(self.remove_from_store(writer, r, (*marked).clone())));
+            return Ok(DeleteOutcome::Gone(self.remove_from_store(writer, resource, (*marked).clone())));
         }
         Ok(DeleteOutcome::Marked(marked))
     }
 }
 
 pub(crate) fn check_preconditions(
-    r: &Resource,
+    resource: &Resource,
     live: &Value,
     options: &DeleteOptions,
 ) -> ApiResult<()> {
     let name = live.name();
     // A real server names the kind here, not the resource.
-    let named = Resource { plural: r.kind.clone(), ..r.clone() };
+    let named = Resource { plural: resource.kind.clone(), ..resource.clone() };
     if let Some(expected) = options.uid.as_ref().filter(|uid| *uid != live.uid()) {
         let why = format!(
             "the UID in the precondition ({expected}) does not match the UID in record ({}). The object might have been deleted and then recreated",
@@ -123,9 +123,9 @@ pub(crate) fn check_preconditions(
 
 /// Returns the propagation policy for a delete request that sets none. This is `Orphan` if the kind defaults to it and
 /// `live` has no deletion policy yet. Otherwise it is `None`.
-fn default_propagation(r: &Resource, live: &Value) -> Option<Propagation> {
+fn default_propagation(resource: &Resource, live: &Value) -> Option<Propagation> {
     let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);
-    (r.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)
+    (resource.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)
 }
 
 /// Sets the finalizer for a deletion propagation policy: `foregroundDeletion`, `orphan`, or none for background
@@ -144,16 +144,16 @@ fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation
 }
 
 /// Sets `deletionTimestamp` and the grace period, or shortens them if the object is already terminating.
-fn mark_for_deletion(now: Timestamp, r: &Resource, object: &mut Value, requested: Option<i64>) {
+fn mark_for_deletion(now: Timestamp, resource: &Resource, object: &mut Value, grace_seconds: Option<i64>) {
     if object.is_terminating() {
-        return shorten_grace_period(now, object, requested);
+        return shorten_grace_period(now, object, grace_seconds);
     }
-    let grace = r.rules.grace.map_or(0, |grace| grace(object, requested));
+    let grace = resource.rules.grace.map_or(0, |grace| grace(object, grace_seconds));
     let generation = object.generation();
     let metadata = metadata::metadata_mut(object);
     let end = now + SignedDuration::from_secs(grace);
     metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
-    if let Some(mark) = r.rules.mark {
+    if let Some(mark) = resource.rules.mark {
         mark(now, object);
         return;
     }
@@ -165,22 +165,22 @@ fn mark_for_deletion(now: Timestamp, r: &Resource, object: &mut Value, requested
 
 /// Shortens the grace period of a terminating object. A request for an equal or longer period has no effect
 /// (`BeforeDelete` in the API server's registry).
-fn shorten_grace_period(now: Timestamp, object: &mut Value, requested: Option<i64>) {
+fn shorten_grace_period(now: Timestamp, object: &mut Value, grace_seconds: Option<i64>) {
     let metadata = &object["metadata"];
     let given = metadata["deletionGracePeriodSeconds"].as_i64();
     let end = metadata["deletionTimestamp"].as_str();
     let end = end.and_then(|end| end.parse::<Timestamp>().ok());
-    let (Some(given), Some(requested), Some(end)) = (given, requested, end) else { return };
-    let mut requested = if requested < 0 { 1 } else { requested };
-    if requested >= given {
+    let (Some(given), Some(grace_seconds), Some(end)) = (given, grace_seconds, end) else { return };
+    let mut grace_seconds = if grace_seconds < 0 { 1 } else { grace_seconds };
+    if grace_seconds >= given {
         return;
     }
-    let mut end = end - SignedDuration::from_secs(given - requested);
+    let mut end = end - SignedDuration::from_secs(given - grace_seconds);
     if end < now {
         end = now;
-        requested = requested.min(1);
+        grace_seconds = grace_seconds.min(1);
     }
     let metadata = metadata::metadata_mut(object);
     metadata.insert("deletionTimestamp".into(), metadata::format_time(end).into());
-    metadata.insert("deletionGracePeriodSeconds".into(), requested.into());
+    metadata.insert("deletionGracePeriodSeconds".into(), grace_seconds.into());
 }

@@ -25,8 +25,8 @@ const CUSTOM_RESOURCE_PATCH_TYPES: &str =
     "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml";
 
 impl PatchKind {
-    pub(crate) fn from_media_type(r: &Resource, media_type: &str) -> ApiResult<Self> {
-        let built_in = is_built_in(r);
+    pub(crate) fn from_media_type(resource: &Resource, media_type: &str) -> ApiResult<Self> {
+        let built_in = is_built_in(resource);
         match media_type {
             "application/json-patch+json" => Ok(Self::Json),
             "application/merge-patch+json" => Ok(Self::Merge),
@@ -44,23 +44,23 @@ impl PatchKind {
 }
 
 impl ApiServer {
-    fn type_schema(&self, r: &Resource) -> TypeSchema {
-        match self.registry.find_crd_version(r) {
+    fn type_schema(&self, resource: &Resource) -> TypeSchema {
+        match self.registry.find_crd_version(resource) {
             Some(version) => version.shape.clone(),
-            None => TypeSchema::builtin(&r.group, &r.kind),
+            None => TypeSchema::builtin(&resource.group, &resource.kind),
         }
     }
 
     pub(crate) fn update_managed_fields(
         &self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         subresource: &str,
         live: Option<&Value>,
         object: &Value,
     ) -> Value {
-        let manager = field_manager_for(writer, r, subresource);
-        let mut tracked = schema::track_update(live, object, &manager, &self.type_schema(r));
+        let manager = field_manager_for(writer, resource, subresource);
+        let mut tracked = schema::track_update(live, object, &manager, &self.type_schema(resource));
         if let Some(live) = live {
             schema::restore_times_if_unchanged(live, &mut tracked);
         }
@@ -70,20 +70,20 @@ impl ApiServer {
     pub(crate) fn apply_server_side(
         &self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         subresource: &str,
         live: Option<&Value>,
         applied: &Value,
         force: bool,
     ) -> ApiResult<Value> {
-        let manager = field_manager_for(writer, r, subresource);
-        server_side_apply(live, applied, &manager, force, &self.type_schema(r))
+        let manager = field_manager_for(writer, resource, subresource);
+        server_side_apply(live, applied, &manager, force, &self.type_schema(resource))
     }
 
     /// Returns the result of applying a JSON, merge or strategic merge patch to `live`.
     pub(crate) fn apply_patch(
         &self,
-        r: &Resource,
+        resource: &Resource,
         kind: PatchKind,
         live: &Value,
         patch: &Value,
@@ -96,7 +96,7 @@ impl ApiServer {
         }
         let patched = match kind {
             PatchKind::Json => schema::json_patch(live, patch),
-            PatchKind::Strategic => strategic_merge_patch(live, patch, &self.type_schema(r)),
+            PatchKind::Strategic => strategic_merge_patch(live, patch, &self.type_schema(resource)),
             PatchKind::Merge | PatchKind::Apply => Ok(schema::merge_patch(live, patch)),
         };
         patched.map_err(|error| match error {
@@ -109,26 +109,26 @@ impl ApiServer {
     }
 }
 
-/// Runs a server-side apply with the schema `shape`, and converts failures to API errors.
+/// Runs a server-side apply with the schema `type_schema`, and converts failures to API errors.
 pub(crate) fn server_side_apply(
     live: Option<&Value>,
     applied: &Value,
     manager: &Manager,
     force: bool,
-    shape: &TypeSchema,
+    type_schema: &TypeSchema,
 ) -> ApiResult<Value> {
-    schema::apply(live, applied, manager, force, shape).map_err(|error| match error {
+    schema::apply(live, applied, manager, force, type_schema).map_err(|error| match error {
         ApplyError::Conflicts(ref conflicts) => field_conflict_error(error.to_string(), conflicts),
         ApplyError::Type(_) => ApiError::new(500, "", error.to_string()),
         ApplyError::ManagedFields => ApiError::bad_request(error.to_string()),
     })
 }
 
-pub(crate) fn field_manager_for(writer: &WriteContext, r: &Resource, subresource: &str) -> Manager {
+pub(crate) fn field_manager_for(writer: &WriteContext, resource: &Resource, subresource: &str) -> Manager {
     Manager {
         name: writer.manager.to_owned(),
         subresource: subresource.to_owned(),
-        api_version: r.api_version(),
+        api_version: resource.api_version(),
         time: writer.now,
     }
 }

@@ -192,14 +192,14 @@ impl Store {
         &mut self,
         now: Timestamp,
         resource: &str,
-        mut last: Value,
+        mut final_state: Value,
     ) -> Option<Arc<Value>> {
-        let (namespace, name) = object_key(&last);
+        let (namespace, name) = object_key(&final_state);
         let names = self.collections.get_mut(resource)?.get_mut(&namespace)?;
         let previous = names.remove(&name)?;
         self.revision += 1;
-        last["metadata"]["resourceVersion"] = self.revision.to_string().into();
-        let object = Arc::new(last);
+        final_state["metadata"]["resourceVersion"] = self.revision.to_string().into();
+        let object = Arc::new(final_state);
         let resource = self.intern_resource_id(resource);
         self.record_change(HistoryEntry {
             revision: self.revision,

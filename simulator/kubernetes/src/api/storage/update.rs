@@ -44,27 +44,27 @@ impl ApiServer {
         &mut self,
         now: Timestamp,
         actor: &str,
-        r: &Resource,
+        resource: &Resource,
         subresource: &str,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
         let writer = WriteContext::new(now, actor);
-        self.update_object(&writer, r, subresource, object).map(|written| written.object)
+        self.update_object(&writer, resource, subresource, object).map(|written| written.object)
     }
 
     pub(crate) fn update_object(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         subresource: &str,
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
-        check_type_meta(r, &mut object)?;
-        let live = self.get_in_storage_version(r, object.namespace(), object.name())?;
-        let live = self.registry.to_served_version(r, live);
-        let mut warnings = self.decode_request_object(writer, r, &mut object)?;
+        check_type_meta(resource, &mut object)?;
+        let live = self.get_in_storage_version(resource, object.namespace(), object.name())?;
+        let live = self.registry.to_served_version(resource, live);
+        let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
-        let result = self.validate_and_store_update(writer, r, subresource, object, &live);
+        let result = self.validate_and_store_update(writer, resource, subresource, object, &live);
         WriteOutcome::from_result(result, warnings)
     }
 
@@ -121,75 +121,75 @@ impl ApiServer {
 
     fn validate_change(
         &mut self,
-        r: &Resource,
+        resource: &Resource,
         subresource: &str,
-        fixed: Vec<StatusCause>,
+        metadata_errors: Vec<StatusCause>,
         object: &Value,
         live: &Value,
     ) -> ApiResult<()> {
         // kube-apiserver runs this validation twice and reports each error twice.
-        let mut causes = [fixed.clone(), fixed].concat();
+        let mut causes = [metadata_errors.clone(), metadata_errors].concat();
         if subresource.is_empty() {
-            causes.extend(kinds::validate_object(r, object));
-            causes.extend((r.rules.validate_update)(object, live));
+            causes.extend(kinds::validate_object(resource, object));
+            causes.extend((resource.rules.validate_update)(object, live));
         }
         if subresource == "status" {
-            causes.extend((r.rules.validate_status)(object));
+            causes.extend((resource.rules.validate_status)(object));
         }
-        causes.extend(self.validate_custom_resource(r, object, Some(live)));
+        causes.extend(self.validate_custom_resource(resource, object, Some(live)));
         if causes.is_empty() {
             return Ok(());
         }
-        Err(ApiError::invalid(r, object.name(), &causes))
+        Err(ApiError::invalid(resource, object.name(), &causes))
     }
 
     /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
     fn store_or_finish_deletion(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: Value,
         live: &Arc<Value>,
     ) -> Arc<Value> {
-        if can_be_removed(r, &object) {
+        if can_be_removed(resource, &object) {
             // The delete event carries the last stored state.
-            self.remove_from_store(writer, r, (**live).clone());
+            self.remove_from_store(writer, resource, (**live).clone());
             return Arc::new(object);
         }
-        if object == **live && self.is_rewrite_a_no_op(r, live) {
+        if object == **live && self.is_rewrite_a_no_op(resource, live) {
             return Arc::clone(live);
         }
-        self.store_unless_dry_run(writer, r, object)
+        self.store_unless_dry_run(writer, resource, object)
     }
 
     /// Whether storage would be unchanged if `served` were written back. `served` is the object as clients see it. Even
     /// an unedited object can change storage: writing converts it to the CRD's current storage version.
-    fn is_rewrite_a_no_op(&self, r: &Resource, served: &Arc<Value>) -> bool {
-        self.store.get(&r.id, served.namespace(), served.name()).is_some_and(|stored| {
+    fn is_rewrite_a_no_op(&self, resource: &Resource, served: &Arc<Value>) -> bool {
+        self.store.get(&resource.id, served.namespace(), served.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, served)
-                || **stored == self.convert_to_storage_version(r, (**served).clone())
+                || **stored == self.convert_to_storage_version(resource, (**served).clone())
         })
     }
 }
 
 /// Whether a terminating `object` can leave storage: no grace period, finalizer or kind-specific rule holds it.
-pub(crate) fn can_be_removed(r: &Resource, object: &Value) -> bool {
+pub(crate) fn can_be_removed(resource: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
         && grace == 0
         && object.finalizers().is_empty()
-        && !(r.rules.is_held)(object)
+        && !(resource.rules.is_held)(object)
 }
 
 fn check_preconditions(
     writer: &WriteContext,
-    r: &Resource,
+    resource: &Resource,
     live: &Value,
     object: &Value,
 ) -> ApiResult<()> {
     // For a patch, a different UID is reported later as a change to an immutable field.
     if !writer.patches {
-        check_uid(r, object, live.uid())?;
+        check_uid(resource, object, live.uid())?;
     }
     let seen = requested_resource_version(object);
     if !seen.is_empty() && seen.parse::<u64>().is_err() {
@@ -197,14 +197,14 @@ fn check_preconditions(
         return Err(ApiError::new(500, "", why));
     }
     if !seen.is_empty() && seen != live.resource_version() {
-        return Err(ApiError::stale_resource_version(r, object.name()));
+        return Err(ApiError::stale_resource_version(resource, object.name()));
     }
     Ok(())
 }
 
 /// Fails with a conflict if `object` sets a UID that differs from the existing object's UID. `stored_uid` is the
 /// existing object's UID, or is empty if there is no such object.
-pub(crate) fn check_uid(r: &Resource, object: &Value, stored_uid: &str) -> ApiResult<()> {
+pub(crate) fn check_uid(resource: &Resource, object: &Value, stored_uid: &str) -> ApiResult<()> {
     let (uid, name) = (object.uid(), object.name());
     if uid.is_empty() || uid == stored_uid {
         return Ok(());
@@ -213,15 +213,15 @@ pub(crate) fn check_uid(r: &Resource, object: &Value, stored_uid: &str) -> ApiRe
         "" => String::new(),
         namespace => format!("/{namespace}"),
     };
-    let prefix = match r.rules.etcd_prefix {
+    let prefix = match resource.rules.etcd_prefix {
         prefix if !prefix.is_empty() => prefix.to_owned(),
-        _ if is_built_in(r) => r.plural.to_string(),
-        _ => format!("{}/{}", r.group, r.plural),
+        _ if is_built_in(resource) => resource.plural.to_string(),
+        _ => format!("{}/{}", resource.group, resource.plural),
     };
     let why = format!(
         "StorageError: invalid object, Code: 4, Key: /registry/{prefix}{namespace}/{name}, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {uid}, UID in object meta: {stored_uid}"
     );
-    Err(ApiError::conflict(r, name, why))
+    Err(ApiError::conflict(resource, name, why))
 }
 
 /// Returns the `resourceVersion` that the client sent, treating "0" as unset.

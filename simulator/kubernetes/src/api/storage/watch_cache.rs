@@ -31,15 +31,15 @@ impl Default for WatchCacheWindow {
 
 impl WatchCacheWindow {
     /// Records a change, and evicts the oldest ones if the cache is full.
-    pub(crate) fn add(&mut self, revision: u64, at: Timestamp) {
+    pub(crate) fn add(&mut self, revision: u64, changed_at: Timestamp) {
         if self.changes.len() == self.capacity {
-            self.resize(at);
+            self.resize(changed_at);
         }
         while self.changes.len() >= self.capacity {
             self.changes.pop_front();
             self.has_evicted = true;
         }
-        self.changes.push_back((revision, at));
+        self.changes.push_back((revision, changed_at));
     }
 
     fn resize(&mut self, now: Timestamp) {

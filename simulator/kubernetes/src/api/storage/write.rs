@@ -63,11 +63,11 @@ impl<'a> WriteContext<'a> {
 /// Rejects a custom resource that is too large for the API server's etcd. Built-in kinds are not checked here.
 pub(crate) fn check_custom_resource_size(
     writer: &WriteContext,
-    r: &Resource,
+    resource: &Resource,
     object: &Value,
 ) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
-    let measured = writer.size >= MIN_REQUEST_BYTES_TO_CHECK_SIZE && !is_built_in(r);
+    let measured = writer.size >= MIN_REQUEST_BYTES_TO_CHECK_SIZE && !is_built_in(resource);
     if measured && encode_json(object).len() > ETCD_MAX_REQUEST_BYTES {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
     }
@@ -94,22 +94,22 @@ impl WriteOutcome {
 }
 
 impl ApiServer {
-    pub(super) fn convert_to_storage_version(&self, r: &Resource, object: Value) -> Value {
-        conversion::to_storage_version(r, &self.registry.storage_version(r), object)
+    pub(super) fn convert_to_storage_version(&self, resource: &Resource, object: Value) -> Value {
+        conversion::to_storage_version(resource, &self.registry.storage_version(resource), object)
     }
 
     pub(crate) fn store_unless_dry_run(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
+        resource: &Resource,
         object: Value,
     ) -> Arc<Value> {
         if writer.dry_run {
             return Arc::new(object);
         }
-        let object = self.convert_to_storage_version(r, object);
-        let stored = self.store.put(writer.now, &r.id, object);
-        if r.id == DEFINITIONS.id {
+        let object = self.convert_to_storage_version(resource, object);
+        let stored = self.store.put(writer.now, &resource.id, object);
+        if resource.id == DEFINITIONS.id {
             self.register_crd(writer.now, &stored);
         }
         stored
@@ -119,17 +119,17 @@ impl ApiServer {
     pub(crate) fn remove_from_store(
         &mut self,
         writer: &WriteContext,
-        r: &Resource,
-        last: Value,
+        resource: &Resource,
+        final_state: Value,
     ) -> Arc<Value> {
         if writer.dry_run {
-            return Arc::new(last);
+            return Arc::new(final_state);
         }
-        let name = last.name().to_owned();
-        let last = self.convert_to_storage_version(r, last);
-        let fallback = Arc::new(last.clone());
-        let removed = self.store.remove(writer.now, &r.id, last).unwrap_or(fallback);
-        if r.id == DEFINITIONS.id {
+        let name = final_state.name().to_owned();
+        let final_state = self.convert_to_storage_version(resource, final_state);
+        let fallback = Arc::new(final_state.clone());
+        let removed = self.store.remove(writer.now, &resource.id, final_state).unwrap_or(fallback);
+        if resource.id == DEFINITIONS.id {
             self.registry.unregister_crd(&name);
             self.crd_queue.enqueue(writer.now, &name);
         }
@@ -139,11 +139,11 @@ impl ApiServer {
     /// Rejects an object whose namespace does not exist or is terminating.
     pub(crate) fn check_namespace(
         &self,
-        r: &Resource,
+        resource: &Resource,
         namespace: &str,
         name: &str,
     ) -> ApiResult<()> {
-        if !r.namespaced {
+        if !resource.namespaced {
             return Ok(());
         }
         if !self.get_in_storage_version(&NAMESPACES, "", namespace)?.is_terminating() {
@@ -152,7 +152,7 @@ impl ApiServer {
         let why = format!(
             "unable to create new content in namespace {namespace} because it is being terminated"
         );
-        let error = ApiError::forbidden(r, name, why);
+        let error = ApiError::forbidden(resource, name, why);
         let mut details = error.details().cloned().unwrap_or_default();
         let message = format!("namespace {namespace} is being terminated");
         details["causes"] = serde_json::json!([
@@ -162,10 +162,10 @@ impl ApiServer {
     }
 }
 
-/// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `r`.
-pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()> {
-    let built_in = is_built_in(r);
-    let version = r.api_version();
+/// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `resource`.
+pub(crate) fn check_type_meta(resource: &Resource, object: &mut Value) -> ApiResult<()> {
+    let built_in = is_built_in(resource);
+    let version = resource.api_version();
     let object = ensure_object(object);
     let mut given = |name: &str, expected: &str| {
         let value = object.entry(name).or_insert(Value::Null);
@@ -174,17 +174,17 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()>
         }
         value.as_str().unwrap_or_default().to_owned()
     };
-    let (given_version, kind) = (given("apiVersion", &version), given("kind", &r.kind));
-    if given_version == version && kind == *r.kind {
+    let (given_version, kind) = (given("apiVersion", &version), given("kind", &resource.kind));
+    if given_version == version && kind == *resource.kind {
         return Ok(());
     }
     let (group, plain) = given_version.split_once('/').unwrap_or(("", &given_version));
-    let known = BUILT_INS.iter().any(|r| r.group == group && r.version == plain && r.kind == *kind);
+    let known = BUILT_INS.iter().any(|it| it.group == group && it.version == plain && it.kind == *kind);
     if built_in {
         let why = if known {
-            let prefix = r.group.split('.').next().unwrap_or_default();
-            let internal = if r.group.is_empty() { "core" } else { prefix };
-            format!("converting ({plain}.{kind}) to ({internal}.{}): unknown conversion", r.kind)
+            let prefix = resource.group.split('.').next().unwrap_or_default();
+            let internal = if resource.group.is_empty() { "core" } else { prefix };
+            format!("converting ({plain}.{kind}) to ({internal}.{}): unknown conversion", resource.kind)
         } else {
             format!(
                 "no kind {kind:?} is registered for version {given_version:?} in scheme \"pkg/runtime/scheme.go:110\""
@@ -192,7 +192,7 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()>
         };
         return Err(ApiError::bad_request(format!(
             "{kind} in version {plain:?} cannot be handled as a {}: {why}",
-            r.kind
+            resource.kind
         )));
     }
     if given_version != version {
@@ -202,7 +202,7 @@ pub(crate) fn check_type_meta(r: &Resource, object: &mut Value) -> ApiResult<()>
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause = StatusCause::invalid_string_value("kind", &kind, format!("must be {}", r.kind));
-    let given = Resource { kind: kind.into(), ..r.clone() };
+    let cause = StatusCause::invalid_string_value("kind", &kind, format!("must be {}", resource.kind));
+    let given = Resource { kind: kind.into(), ..resource.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

@@ -60,8 +60,8 @@ struct Decoder<'a> {
 }
 
 impl<'a> Decoder<'a> {
-    fn decode_value(&mut self, value: &mut Value, of: &'a GoType) -> DecodeResult {
-        let fits = match of {
+    fn decode_value(&mut self, value: &mut Value, go_type: &'a GoType) -> DecodeResult {
+        let fits = match go_type {
             GoType::Any => true,
             GoType::Text => value.is_string(),
             GoType::Bool => value.is_boolean(),
@@ -73,19 +73,19 @@ impl<'a> Decoder<'a> {
             GoType::Base64 => return self.check_base64(value),
             GoType::IntOrText => value.is_string() || value.as_i64().is_some(),
             GoType::Quantity => return self.decode_quantity(value, 1),
-            GoType::List(item) => return self.decode_list(value, item, of),
-            GoType::Map(item) => return self.decode_map(value, item, of),
-            GoType::Struct(name) => return self.decode_struct(value, name, of),
+            GoType::List(item) => return self.decode_list(value, item, go_type),
+            GoType::Map(item) => return self.decode_map(value, item, go_type),
+            GoType::Struct(name) => return self.decode_struct(value, name, go_type),
             GoType::Either(first, _) if value.is_object() => {
                 return self.decode_value(value, first);
             }
             GoType::Either(_, second) => return self.decode_value(value, second),
         };
-        if fits { Ok(()) } else { Err(self.type_error(value, of)) }
+        if fits { Ok(()) } else { Err(self.type_error(value, go_type)) }
     }
 
-    fn decode_list(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
-        let Value::Array(items) = value else { return Err(self.type_error(value, of)) };
+    fn decode_list(&mut self, value: &mut Value, item: &'a GoType, go_type: &GoType) -> DecodeResult {
+        let Value::Array(items) = value else { return Err(self.type_error(value, go_type)) };
         for (index, value) in items.iter_mut().enumerate() {
             self.path.push(PathSegment::Index(index));
             if value.is_null() {
@@ -98,8 +98,8 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_map(&mut self, value: &mut Value, item: &'a GoType, of: &GoType) -> DecodeResult {
-        let Value::Object(entries) = value else { return Err(self.type_error(value, of)) };
+    fn decode_map(&mut self, value: &mut Value, item: &'a GoType, go_type: &GoType) -> DecodeResult {
+        let Value::Object(entries) = value else { return Err(self.type_error(value, go_type)) };
         for (key, value) in entries.iter_mut() {
             self.path.push(PathSegment::Key(key.clone()));
             if value.is_null() {
@@ -114,9 +114,9 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_struct(&mut self, value: &mut Value, name: &str, of: &GoType) -> DecodeResult {
+    fn decode_struct(&mut self, value: &mut Value, name: &str, go_type: &GoType) -> DecodeResult {
         let Some(known) = self.types.get(name) else { return Ok(()) };
-        let Value::Object(fields) = value else { return Err(self.type_error(value, of)) };
+        let Value::Object(fields) = value else { return Err(self.type_error(value, go_type)) };
         let outer = std::mem::replace(&mut self.holder, &known.name);
         let mut dropped = Vec::new();
         for (name, value) in fields.iter_mut() {
@@ -154,16 +154,16 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `precision`. `precision` is in
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `precision_nanos`. `precision_nanos` is in
     /// units of 10^-9. For example, resource lists use 10^6, because Kubernetes rounds them to `1m`
     /// (`SetDefaults_ResourceList`).
-    fn decode_quantity(&self, value: &mut Value, precision: i128) -> DecodeResult {
+    fn decode_quantity(&self, value: &mut Value, precision_nanos: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
             _ => return Err(self.type_error(value, &GoType::Quantity)),
         };
-        let Some(canonical) = quantity::canonicalize_quantity(&text, precision) else {
+        let Some(canonical) = quantity::canonicalize_quantity(&text, precision_nanos) else {
             let rule = "^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$";
             let message = format!("quantities must match the regular expression '{rule}'");
             return Err(DecodeError(message));
@@ -188,10 +188,10 @@ impl<'a> Decoder<'a> {
         text
     }
 
-    fn type_error(&self, value: &Value, of: &GoType) -> DecodeError {
+    fn type_error(&self, value: &Value, go_type: &GoType) -> DecodeError {
         let found = match value {
             Value::Null => "null".to_owned(),
-            Value::Number(number) if matches!(of, GoType::Int32 | GoType::Int64) => {
+            Value::Number(number) if matches!(go_type, GoType::Int32 | GoType::Int64) => {
                 format!("number {number}")
             }
             other => go_json_type_name(other).to_owned(),
@@ -201,7 +201,7 @@ impl<'a> Decoder<'a> {
             "json: cannot unmarshal {found} into Go struct field {}.{} of type {}",
             self.holder,
             names.join("."),
-            of.go_name(self.types)
+            go_type.go_name(self.types)
         );
         DecodeError(message)
     }
@@ -218,10 +218,10 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Builds the error that Go's `time.Parse` returns when `text` does not match the format `layout`. `part` is the piece
-/// of `text` at which parsing failed, and `expected` is the piece of `layout` that it should have matched.
-fn go_time_parse_error(text: &str, layout: &str, part: &str, expected: &str) -> DecodeError {
-    let why = format!("cannot parse {part:?} as {expected:?}");
+/// Builds the error that Go's `time.Parse` returns when `text` does not match the format `layout`. `text_part` is the piece
+/// of `text` at which parsing failed, and `layout_part` is the piece of `layout` that it should have matched.
+fn go_time_parse_error(text: &str, layout: &str, text_part: &str, layout_part: &str) -> DecodeError {
+    let why = format!("cannot parse {text_part:?} as {layout_part:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
 }
 
@@ -241,8 +241,8 @@ fn is_integral_float(value: &Value) -> bool {
     value.as_f64().is_some_and(|number| number.fract() == 0.0) && value.as_u64().is_none()
 }
 
-fn zero_value(of: &GoType) -> Value {
-    match of {
+fn zero_value(go_type: &GoType) -> Value {
+    match go_type {
         GoType::Text | GoType::Base64 | GoType::Time | GoType::MicroTime => "".into(),
         GoType::Bool => false.into(),
         GoType::Int32 | GoType::Int64 | GoType::Float | GoType::IntOrText => 0.into(),

@@ -16,27 +16,27 @@ use crate::api::{
 const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
-    /// Returns the time until which the server must delay `request`, or `None` if there is no delay. `arrived` is when
+    /// Returns the time until which the server must delay `request`, or `None` if there is no delay. `arrived_at` is when
     /// the request came in. Call this again whenever the store changes, because a change can end the delay early.
     pub fn delayed_until(
         &mut self,
-        arrived: Timestamp,
+        arrived_at: Timestamp,
         now: Timestamp,
         request: &Request,
     ) -> Option<Timestamp> {
         self.reconcile_due_crds(now);
         let until = match *request.method() {
-            Method::GET => self.revision_wait_deadline(arrived, request.uri().query()?),
+            Method::GET => self.revision_wait_deadline(arrived_at, request.uri().query()?),
             Method::POST => {
                 let r = self.crd_resource_for_path(request.uri().path())?;
-                self.earliest_create_time_for_new_crd(arrived, r)
+                self.earliest_create_time_for_new_crd(arrived_at, r)
             }
             _ => None,
         };
         until.filter(|until| now < *until)
     }
 
-    fn revision_wait_deadline(&self, arrived: Timestamp, query: &str) -> Option<Timestamp> {
+    fn revision_wait_deadline(&self, arrived_at: Timestamp, query: &str) -> Option<Timestamp> {
         if !query.contains("resourceVersion=") {
             return None;
         }
@@ -44,7 +44,7 @@ impl ApiServer {
         let requested = query.resource_version().ok()??;
         // A watch does not wait: it reports the error in its event stream.
         (requested > self.store.revision() && !query.is_flag_true("watch"))
-            .then_some(arrived + REVISION_WAIT_TIMEOUT)
+            .then_some(arrived_at + REVISION_WAIT_TIMEOUT)
     }
 
     fn crd_resource_for_path(&self, path: &str) -> Option<&Resource> {

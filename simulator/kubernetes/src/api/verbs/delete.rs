@@ -139,10 +139,10 @@ fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOption
     Ok(ParsedDeleteOptions { options, dry_run, replies_202_if_pending: orphan == Some(false) })
 }
 
-fn success_status(r: &Resource, object: &Value) -> Value {
-    let mut details = json!({"name": object.name(), "kind": r.plural, "uid": object.uid()});
-    if !r.group.is_empty() {
-        details["group"] = r.group.as_ref().into();
+fn success_status(resource: &Resource, object: &Value) -> Value {
+    let mut details = json!({"name": object.name(), "kind": resource.plural, "uid": object.uid()});
+    if !resource.group.is_empty() {
+        details["group"] = resource.group.as_ref().into();
     }
     json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success",

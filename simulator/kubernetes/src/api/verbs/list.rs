@@ -41,7 +41,7 @@ impl ContinueToken {
 impl ApiServer {
     pub(crate) fn list_page(
         &self,
-        r: &Resource,
+        resource: &Resource,
         namespace: Option<&str>,
         selector: &Selector,
         query: &Query,
@@ -56,9 +56,9 @@ impl ApiServer {
         let resume = resume.map(ContinueToken::parse).transpose()?;
         let (revision, objects) = match &resume {
             Some(resume) => {
-                (resume.revision, self.objects_at_revision(r, namespace, resume.revision, true)?)
+                (resume.revision, self.objects_at_revision(resource, namespace, resume.revision, true)?)
             }
-            None => self.objects_for_query(r, namespace, query)?,
+            None => self.objects_for_query(resource, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {
             resume.as_ref().is_some_and(|resume| object_key(object) <= resume.after)
@@ -80,7 +80,7 @@ impl ApiServer {
             // With a selector, kube-apiserver omits `remainingItemCount`.
             meta.remaining = selector.is_empty().then(|| objects.len() - limit);
             objects.truncate(limit);
-        } else if !is_built_in(r) {
+        } else if !is_built_in(resource) {
             // The last page of a custom resource list has an empty `continue` field.
             meta.next = Some(String::new());
         }
@@ -89,13 +89,13 @@ impl ApiServer {
 
     fn objects_for_query(
         &self,
-        r: &Resource,
+        resource: &Resource,
         namespace: Option<&str>,
         query: &Query,
     ) -> ApiResult<(u64, Vec<Arc<Value>>)> {
         let current = self.store.revision();
         let requested = query.resource_version()?.unwrap_or(0);
-        let exact = || self.objects_at_revision(r, namespace, requested, false);
+        let exact = || self.objects_at_revision(resource, namespace, requested, false);
         match query.get("resourceVersionMatch") {
             Some("Exact") => Ok((requested, exact()?)),
             // Without `resourceVersionMatch`, a `limit` makes the requested revision exact.
@@ -103,23 +103,23 @@ impl ApiServer {
                 Ok((requested, exact()?))
             }
             _ if requested > current => Err(revision_too_large_error(requested, current)),
-            _ => Ok((current, self.store.list(&r.id, namespace).cloned().collect())),
+            _ => Ok((current, self.store.list(&resource.id, namespace).cloned().collect())),
         }
     }
 
     fn objects_at_revision(
         &self,
-        r: &Resource,
+        resource: &Resource,
         namespace: Option<&str>,
         revision: u64,
-        resumed: bool,
+        has_continue_token: bool,
     ) -> ApiResult<Vec<Arc<Value>>> {
         let current = self.store.revision();
         if revision > current {
             return Err(revision_too_large_error(revision, current));
         }
-        self.store.list_at_revision(&r.id, namespace, revision).ok_or_else(|| {
-            let why = if resumed {
+        self.store.list_at_revision(&resource.id, namespace, revision).ok_or_else(|| {
+            let why = if has_continue_token {
                 "The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
             } else {
                 "The resourceVersion for the provided list is too old."

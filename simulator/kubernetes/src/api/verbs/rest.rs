@@ -80,9 +80,9 @@ impl<'a> ParsedApiRequest<'a> {
         client_name(self.request)
     }
 
-    /// Rejects a `fieldManager` parameter that is too long or has control characters. `options` is the name of the
+    /// Rejects a `fieldManager` parameter that is too long or has control characters. `options_kind` is the name of the
     /// request's options type, such as `CreateOptions`, and appears in the error message.
-    fn check_field_manager(&self, options: &str) -> ApiResult<()> {
+    fn check_field_manager(&self, options_kind: &str) -> ApiResult<()> {
         let name = self.query.get("fieldManager").unwrap_or_default();
         let cause = if name.len() > MAX_FIELD_MANAGER_LENGTH {
             let message =
@@ -95,7 +95,7 @@ impl<'a> ParsedApiRequest<'a> {
                 StatusCause::invalid_string_value("fieldManager", name, why)
             })
         };
-        cause.map_or(Ok(()), |cause| Err(ApiError::invalid_options(options, &[cause])))
+        cause.map_or(Ok(()), |cause| Err(ApiError::invalid_options(options_kind, &[cause])))
     }
 
     /// Returns the options of a write. The field manager is the `fieldManager` parameter, or else the client's name.
@@ -261,12 +261,12 @@ impl ApiServer {
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(&self, call: &ParsedApiRequest, r: &Resource) -> ApiResult<Renderer> {
+    pub(crate) fn renderer(&self, call: &ParsedApiRequest, resource: &Resource) -> ApiResult<Renderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
-        let printer = match self.registry.find_crd_version(r) {
+        let printer = match self.registry.find_crd_version(resource) {
             Some(version) => TablePrinter::Custom(version.columns.as_slice().into()),
-            None => TablePrinter::BuiltIn(r.rules),
+            None => TablePrinter::BuiltIn(resource.rules),
         };
         Ok(Renderer { form, printer })
     }
@@ -304,15 +304,15 @@ fn request_verb(call: &ParsedApiRequest, target: &ResourcePath) -> &'static str 
     }
 }
 
-fn has_subresource(r: &Resource, subresource: &str) -> ApiResult<bool> {
-    if r.rules.unmodelled.contains(&subresource) {
-        return Err(ApiError::not_modelled(format!("{r}/{subresource}")));
+fn has_subresource(resource: &Resource, subresource: &str) -> ApiResult<bool> {
+    if resource.rules.unmodelled.contains(&subresource) {
+        return Err(ApiError::not_modelled(format!("{resource}/{subresource}")));
     }
     Ok(match subresource {
         "" => true,
-        "status" => r.status,
-        "scale" => r.scale,
-        other => r.rules.subresources.iter().any(|(name, ..)| *name == other),
+        "status" => resource.status,
+        "scale" => resource.scale,
+        other => resource.rules.subresources.iter().any(|(name, ..)| *name == other),
     })
 }
 

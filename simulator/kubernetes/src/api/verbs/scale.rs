@@ -67,7 +67,7 @@ impl ApiServer {
         Ok(Reply::json(200, &build_scale_subresource(&paths, &written)).into())
     }
 
-    /// Handles a write to the `scale` subresource of the stored object `live`. Returns the updated object. `given` is
+    /// Handles a write to the `scale` subresource of the stored object `live`. Returns the updated object. `body` is
     /// the request body. If `kind` is set, the body is a patch of that type. Otherwise the body is a complete `Scale`.
     fn write_scale(
         &mut self,
@@ -75,7 +75,7 @@ impl ApiServer {
         target: &ResourcePath,
         (mut writer, kind): (WriteContext, Option<PatchKind>),
         live: &Value,
-        given: Value,
+        body: Value,
     ) -> ApiResult<Arc<Value>> {
         let r = &target.r;
         let paths = self.scale_paths(r);
@@ -86,13 +86,13 @@ impl ApiServer {
         let tracked_as = patching::field_manager_for(&writer, &to_scale_subresource(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
-            server_side_apply_to_scale(call, target, &owned, &given, &tracked_as, &shape)?
+            server_side_apply_to_scale(call, target, &owned, &body, &tracked_as, &shape)?
         } else {
             let desired = match kind {
-                Some(PatchKind::Json) => self.apply_patch(r, PatchKind::Json, &scale, &given)?,
+                Some(PatchKind::Json) => self.apply_patch(r, PatchKind::Json, &scale, &body)?,
                 // A `Scale` has no lists, so a strategic merge patch equals a merge patch.
-                Some(_) => self.apply_patch(r, PatchKind::Merge, &scale, &given)?,
-                None => given,
+                Some(_) => self.apply_patch(r, PatchKind::Merge, &scale, &body)?,
+                None => body,
             };
             let sent = normalize_scale(&desired, validated_replicas(r, target.name(), &desired)?);
             schema::track_update(Some(&owned), &sent, &tracked_as, &shape)
@@ -115,8 +115,8 @@ impl ApiServer {
         Ok(self.update_object(&writer, r, "", object)?.object)
     }
 
-    pub(crate) fn scale_paths(&self, r: &Resource) -> ScalePaths {
-        let custom = self.registry.find_crd_version(r).and_then(|version| version.scale.clone());
+    pub(crate) fn scale_paths(&self, resource: &Resource) -> ScalePaths {
+        let custom = self.registry.find_crd_version(resource).and_then(|version| version.scale.clone());
         custom.unwrap_or_else(|| ScalePaths {
             spec: "spec.replicas".to_owned(),
             status: "status.replicas".to_owned(),
@@ -138,7 +138,7 @@ fn server_side_apply_to_scale(
     current: &Value,
     applied: &Value,
     manager: &Manager,
-    shape: &TypeSchema,
+    type_schema: &TypeSchema,
 ) -> ApiResult<Value> {
     check_has_type_meta(applied)?;
     let scale = to_scale_subresource(&target.r);
@@ -150,7 +150,7 @@ fn server_side_apply_to_scale(
     }
     let (placed, misplaced) = fill_and_check_apply_name(target, applied.clone())?;
     let force = call.query.is_flag_true("force");
-    let written = patching::server_side_apply(Some(current), &placed, manager, force, shape)?;
+    let written = patching::server_side_apply(Some(current), &placed, manager, force, type_schema)?;
     let same = misplaced.is_none() && written["spec"] == current["spec"];
     if !writable && !same {
         let named = (applied.namespace(), applied.name());
@@ -173,13 +173,13 @@ fn crd_scale_apply_error(
     ApiError::new(500, "", message)
 }
 
-/// Returns a copy of `r` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
-fn to_scale_subresource(r: &Resource) -> Resource {
+/// Returns a copy of `resource` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
+fn to_scale_subresource(resource: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
-    Resource { kind: "Scale".into(), group, version, ..r.clone() }
+    Resource { kind: "Scale".into(), group, version, ..resource.clone() }
 }
 
-fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> ApiResult<i64> {
+fn validated_replicas(resource: &Resource, name: &str, scale: &Value) -> ApiResult<i64> {
     let given = &scale["spec"]["replicas"];
     let replicas = if given.is_null() { Some(0) } else { given.as_i64() };
     let replicas = replicas.filter(|it| i32::try_from(*it).is_ok()).ok_or_else(|| {
@@ -187,10 +187,10 @@ fn validated_replicas(r: &Resource, name: &str, scale: &Value) -> ApiResult<i64>
             "Scale in version \"v1\" cannot be handled as a Scale: json: cannot unmarshal {given} into Go struct field ScaleSpec.spec.replicas of type int32"
         ))
     })?;
-    if replicas < 0 && is_built_in(r) {
+    if replicas < 0 && is_built_in(resource) {
         let cause =
             StatusCause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
-        return Err(ApiError::invalid(&to_scale_subresource(r), name, &[cause]));
+        return Err(ApiError::invalid(&to_scale_subresource(resource), name, &[cause]));
     }
     Ok(replicas)
 }
@@ -221,9 +221,9 @@ fn normalize_scale(body: &Value, replicas: i64) -> Value {
 }
 
 /// Builds a `Scale` object. As in Go, empty fields are omitted, except `status.replicas`.
-fn build_scale(metadata: &Value, replicas: i64, running: i64, selector: &str) -> Value {
+fn build_scale(metadata: &Value, replicas: i64, status_replicas: i64, selector: &str) -> Value {
     let spec = if replicas == 0 { json!({}) } else { json!({"replicas": replicas}) };
-    let mut status = json!({"replicas": running});
+    let mut status = json!({"replicas": status_replicas});
     if !selector.is_empty() {
         status["selector"] = selector.into();
     }

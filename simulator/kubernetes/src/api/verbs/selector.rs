@@ -22,21 +22,21 @@ struct FieldRequirement {
 }
 
 impl Selector {
-    /// Parses a label selector and a field selector. `selectable` lists a CRD's `selectableFields`.
+    /// Parses a label selector and a field selector. `selectable_fields` lists a CRD's `selectableFields`.
     pub(crate) fn parse(
-        r: &Resource,
-        selectable: &[String],
+        resource: &Resource,
+        selectable_fields: &[String],
         labels: Option<&str>,
         fields: Option<&str>,
     ) -> ApiResult<Self> {
         let labels = labels.map_or(Ok(Vec::new()), parse_label_selector)?;
         let fields = fields.map_or(Ok(Vec::new()), parse_field_selector)?;
         for FieldRequirement { path, .. } in &fields {
-            let known = r.rules.selectable.contains(&path.as_str())
+            let known = resource.rules.selectable.contains(&path.as_str())
                 || matches!(path.as_str(), "metadata.name" | "metadata.namespace")
-                || selectable.contains(path);
+                || selectable_fields.contains(path);
             if !known {
-                let why = if r.rules.selectable.is_empty() && is_built_in(r) {
+                let why = if resource.rules.selectable.is_empty() && is_built_in(resource) {
                     let only = "only \"metadata.name\", \"metadata.namespace\"";
                     format!("{path:?} is not a known field selector: {only}")
                 } else {
@@ -72,10 +72,10 @@ fn parse_label_selector(text: &str) -> ApiResult<Vec<Value>> {
     parts.into_iter().enumerate().map(parse).collect()
 }
 
-fn empty_requirement_error(index: usize, last: usize) -> ApiError {
+fn empty_requirement_error(index: usize, last_index: usize) -> ApiError {
     ApiError::bad_request(match index {
         0 => "found ',', expected: !, identifier, or 'end of string'",
-        _ if index == last => "found '', expected: identifier after ','",
+        _ if index == last_index => "found '', expected: identifier after ','",
         _ => "found ',', expected: identifier after ','",
     })
 }

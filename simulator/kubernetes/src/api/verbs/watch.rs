@@ -67,11 +67,11 @@ pub struct WatchOutput {
 }
 
 impl Watch {
-    pub(crate) fn with_timeout(now: Timestamp, timeout: SignedDuration, with: Self) -> Self {
+    pub(crate) fn with_timeout(now: Timestamp, timeout: SignedDuration, watch: Self) -> Self {
         Self {
             deadline: now + timeout,
             next_bookmark: next_bookmark_time(now, now + timeout),
-            ..with
+            ..watch
         }
     }
 

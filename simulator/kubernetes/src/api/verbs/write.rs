@@ -107,8 +107,8 @@ impl ApiServer {
     }
 
     /// Checks that a patched object still decodes as its kind, and reports a failure as an invalid patch.
-    fn check_patched_object(&self, r: &Resource, patched: &Value) -> ApiResult<()> {
-        let Some(of) = TypeTable::built_in().type_of_kind(&r.api_version(), &r.kind) else {
+    fn check_patched_object(&self, resource: &Resource, patched: &Value) -> ApiResult<()> {
+        let Some(of) = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind) else {
             return Ok(());
         };
         match normalize_as_go_type(&mut patched.clone(), of) {
@@ -170,16 +170,16 @@ impl ApiServer {
     fn parse_object_and_write_options<'c>(
         &self,
         call: &'c ParsedApiRequest,
-        r: &Resource,
+        resource: &Resource,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
         let mut writer = call.write_context()?;
-        let object = self.parse_body_as_object(call, r, &mut writer)?;
+        let object = self.parse_body_as_object(call, resource, &mut writer)?;
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
             let missing = object[field].as_str().is_none_or(str::is_empty);
-            if missing && !is_built_in(r) {
+            if missing && !is_built_in(resource) {
                 let text = String::from_utf8_lossy(call.request.body());
                 let why = format!("Object '{name}' is missing in '{text}'");
-                return Err(json::unrecognized_body_error(call.request.body(), &r.kind, why));
+                return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, why));
             }
         }
         Ok((writer, object))
@@ -204,27 +204,27 @@ impl ApiServer {
     pub(crate) fn parse_body_as_object(
         &self,
         call: &ParsedApiRequest,
-        r: &Resource,
+        resource: &Resource,
         writer: &mut WriteContext,
     ) -> ApiResult<Value> {
         if call.media_type() == protobuf::K8S_PROTOBUF_MEDIA_TYPE
             && let Err(error) = protobuf::decode_protobuf_to_json(call.request.body())
             && !matches!(error, protobuf::ProtobufError::UnknownKind { .. })
         {
-            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, error));
+            return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, error));
         }
         if !matches!(call.media_type(), "application/json" | "application/yaml") {
             return Err(ApiError::unsupported_media_type(SUPPORTED_MEDIA_TYPES));
         }
         let parsed =
-            json::parse_json_or_yaml_body(call.request.body(), call.media_type(), &r.kind)?;
+            json::parse_json_or_yaml_body(call.request.body(), call.media_type(), &resource.kind)?;
         writer.duplicates = parsed.duplicates;
         if !parsed.value.is_object() {
             let found = go_json_type_name(&parsed.value);
             let why = format!(
                 "couldn't get version/kind; json parse error: json: cannot unmarshal {found} into Go value of type {GO_TYPE_META_STRUCT}"
             );
-            return Err(json::unrecognized_body_error(call.request.body(), &r.kind, why));
+            return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, why));
         }
         Ok(parsed.value)
     }
@@ -232,11 +232,11 @@ impl ApiServer {
     pub(crate) fn response_for_write(
         &self,
         call: &ParsedApiRequest,
-        r: &Resource,
+        resource: &Resource,
         code: u16,
         written: WriteOutcome,
     ) -> HandlerResult {
-        let mut response = self.object_response(call, r, code, &written.object)?;
+        let mut response = self.object_response(call, resource, code, &written.object)?;
         if let ApiResponse::Reply(reply) = &mut response {
             reply.warnings = written.warnings;
         }
@@ -246,22 +246,22 @@ impl ApiServer {
     pub(crate) fn object_response(
         &self,
         call: &ParsedApiRequest,
-        r: &Resource,
+        resource: &Resource,
         code: u16,
         object: &Arc<Value>,
     ) -> HandlerResult {
-        let mut renderer = self.renderer(call, r)?;
+        let mut renderer = self.renderer(call, resource)?;
         if code == 202 {
             renderer.form = ResponseFormat::Whole;
         }
-        let body = renderer.render_object(call.now, &self.registry.to_served_version(r, object));
+        let body = renderer.render_object(call.now, &self.registry.to_served_version(resource, object));
         Ok(Reply::from_bytes(code, "application/json", body).into())
     }
 }
 
 /// Returns the request's patch type, after checking that `fieldManager` and `force` are valid for it.
-pub(crate) fn patch_kind(call: &ParsedApiRequest, r: &Resource) -> ApiResult<PatchKind> {
-    let kind = PatchKind::from_media_type(r, call.media_type())?;
+pub(crate) fn patch_kind(call: &ParsedApiRequest, resource: &Resource) -> ApiResult<PatchKind> {
+    let kind = PatchKind::from_media_type(resource, call.media_type())?;
     if kind == PatchKind::Apply && call.query.get("fieldManager").is_none() {
         let cause = StatusCause::required("fieldManager", "is required for apply patch");
         return Err(ApiError::invalid_options("PatchOptions", &[cause]));
@@ -281,10 +281,10 @@ pub(crate) fn check_has_type_meta(applied: &Value) -> ApiResult<()> {
     Err(ApiError::bad_request("invalid object type: /, Kind="))
 }
 
-pub(crate) fn check_kind_matches(r: &Resource, applied: &Value) -> ApiResult<()> {
+pub(crate) fn check_kind_matches(resource: &Resource, applied: &Value) -> ApiResult<()> {
     let text = |field: &str| applied[field].as_str().unwrap_or_default();
     let (version, kind) = (text("apiVersion"), text("kind"));
-    if version == r.api_version() && kind == r.kind {
+    if version == resource.api_version() && kind == resource.kind {
         return Ok(());
     }
     let separator = if version.contains('/') { "" } else { "/" };
@@ -349,7 +349,7 @@ pub(crate) fn fill_and_check_apply_name(
 
 /// Adds the object's namespace and name to an internal (500) error from server-side apply. Leaves others unchanged.
 fn prefix_error_with_name(
-    r: &Resource,
+    resource: &Resource,
     (namespace, name): (&str, &str),
     error: ApiError,
 ) -> ApiError {
@@ -358,21 +358,21 @@ fn prefix_error_with_name(
     }
     let message = format!(
         "failed to create typed patch object ({namespace}/{name}; {}/{}, Kind={}): {}",
-        r.group, r.version, r.kind, error.message
+        resource.group, resource.version, resource.kind, error.message
     );
     ApiError::new(500, "", message)
 }
 
 /// Removes from `applied` the fields that a server-side apply to `subresource` may not write. An apply to `status` may
-/// write only status and metadata. If `r` has a status subresource, no other apply may write `status`.
-fn retain_writable_fields(r: &Resource, subresource: &str, applied: &mut Value) {
+/// write only status and metadata. If `resource` has a status subresource, no other apply may write `status`.
+fn retain_writable_fields(resource: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {
         "status" => {
             let kept = ["apiVersion", "kind", "metadata", "status"];
             fields.retain(|name, _| kept.contains(&name.as_str()));
         }
-        _ if r.status => drop(fields.remove("status")),
+        _ if resource.status => drop(fields.remove("status")),
         _ => {}
     }
 }

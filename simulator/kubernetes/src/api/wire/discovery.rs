@@ -67,9 +67,9 @@ impl ApiServer {
         }))
     }
 
-    pub(crate) fn aggregated_discovery(&self, core: bool) -> Value {
+    pub(crate) fn aggregated_discovery(&self, is_core_group: bool) -> Value {
         let served = self.resources_by_group_version();
-        let groups = if core {
+        let groups = if is_core_group {
             BTreeMap::from([(String::new(), vec!["v1".to_owned()])])
         } else {
             self.versions_by_group()
@@ -100,48 +100,48 @@ fn api_group_discovery_entry((name, versions): (&String, &Vec<String>)) -> Value
     json!({"name": name, "versions": versions, "preferredVersion": versions[0]})
 }
 
-fn supported_verbs(r: &Resource) -> Vec<&'static str> {
+fn supported_verbs(resource: &Resource) -> Vec<&'static str> {
     let mut verbs =
         vec!["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
-    if !r.rules.delete_collection && !r.namespaced {
+    if !resource.rules.delete_collection && !resource.namespaced {
         verbs.retain(|verb| *verb != "deletecollection");
     }
     verbs
 }
 
-fn subresources(r: &Resource) -> Vec<Subresource> {
-    let mut all = r.rules.subresources.to_vec();
-    if r.status {
+fn subresources(resource: &Resource) -> Vec<Subresource> {
+    let mut all = resource.rules.subresources.to_vec();
+    if resource.status {
         all.push(("status", ["", "", ""], SUBRESOURCE_VERBS));
     }
-    if r.scale {
+    if resource.scale {
         all.push(("scale", ["autoscaling", "v1", "Scale"], SUBRESOURCE_VERBS));
     }
     all.sort_by_key(|(name, ..)| *name);
     all
 }
 
-fn add_short_names_and_categories(r: &Resource, described: &mut Value) {
-    for (field, names) in [("shortNames", &r.short_names), ("categories", &r.categories)] {
+fn add_short_names_and_categories(resource: &Resource, entry: &mut Value) {
+    for (field, names) in [("shortNames", &resource.short_names), ("categories", &resource.categories)] {
         if !names.is_empty() {
-            described[field] = json!(names);
+            entry[field] = json!(names);
         }
     }
 }
 
-fn api_resource_entries(r: &Arc<Resource>) -> Vec<Value> {
+fn api_resource_entries(resource: &Arc<Resource>) -> Vec<Value> {
     let mut own = json!({
-        "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced,
-        "kind": r.kind, "verbs": supported_verbs(r),
+        "name": resource.plural, "singularName": resource.singular, "namespaced": resource.namespaced,
+        "kind": resource.kind, "verbs": supported_verbs(resource),
     });
-    add_short_names_and_categories(r, &mut own);
-    let subresources = subresources(r).into_iter().map(|(name, [group, version, kind], verbs)| {
+    add_short_names_and_categories(resource, &mut own);
+    let subresources = subresources(resource).into_iter().map(|(name, [group, version, kind], verbs)| {
         let mut described = json!({
-            "name": format!("{}/{name}", r.plural), "singularName": "",
-            "namespaced": r.namespaced, "kind": if kind.is_empty() { &r.kind } else { kind },
+            "name": format!("{}/{name}", resource.plural), "singularName": "",
+            "namespaced": resource.namespaced, "kind": if kind.is_empty() { &resource.kind } else { kind },
             "verbs": verbs,
         });
-        if !kind.is_empty() && group != r.group {
+        if !kind.is_empty() && group != resource.group {
             described["group"] = group.into();
             described["version"] = version.into();
         }
@@ -150,14 +150,14 @@ fn api_resource_entries(r: &Arc<Resource>) -> Vec<Value> {
     std::iter::once(own).chain(subresources).collect()
 }
 
-fn aggregated_resource_entry(r: &Arc<Resource>) -> Value {
-    let own_kind = json!({"group": r.group, "version": r.version, "kind": r.kind});
-    let scope = if r.namespaced { "Namespaced" } else { "Cluster" };
+fn aggregated_resource_entry(resource: &Arc<Resource>) -> Value {
+    let own_kind = json!({"group": resource.group, "version": resource.version, "kind": resource.kind});
+    let scope = if resource.namespaced { "Namespaced" } else { "Cluster" };
     let mut described = json!({
-        "resource": r.plural, "responseKind": own_kind, "scope": scope,
-        "singularResource": r.singular, "verbs": supported_verbs(r),
+        "resource": resource.plural, "responseKind": own_kind, "scope": scope,
+        "singularResource": resource.singular, "verbs": supported_verbs(resource),
     });
-    add_short_names_and_categories(r, &mut described);
+    add_short_names_and_categories(resource, &mut described);
     let describe = |(name, [group, version, kind], verbs): Subresource| {
         let kind = if kind.is_empty() {
             own_kind.clone()
@@ -166,7 +166,7 @@ fn aggregated_resource_entry(r: &Arc<Resource>) -> Value {
         };
         json!({"subresource": name, "responseKind": kind, "verbs": verbs})
     };
-    let subresources: Vec<Value> = subresources(r).into_iter().map(describe).collect();
+    let subresources: Vec<Value> = subresources(resource).into_iter().map(describe).collect();
     if !subresources.is_empty() {
         described["subresources"] = subresources.into();
     }

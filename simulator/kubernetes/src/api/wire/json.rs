@@ -18,11 +18,11 @@ pub(crate) struct ParsedBody {
     pub(crate) duplicates: Vec<String>,
 }
 
-/// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names the `expected` kind.
+/// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names the `expected_kind` kind.
 pub(crate) fn parse_json_or_yaml_body(
     body: &[u8],
     media_type: &str,
-    expected: &str,
+    expected_kind: &str,
 ) -> ApiResult<ParsedBody> {
     // A JSON body is also valid YAML, but is parsed as JSON to get the same diagnostics.
     let is_json = || serde_json::from_slice::<Map<String, Value>>(body).is_ok();
@@ -30,12 +30,12 @@ pub(crate) fn parse_json_or_yaml_body(
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is an octal number.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value = serde_saphyr::from_slice_with_options(body, options).map_err(|error| {
-            unrecognized_body_error(body, expected, format_args!("yaml: {error}"))
+            unrecognized_body_error(body, expected_kind, format_args!("yaml: {error}"))
         })?;
         return Ok(ParsedBody { value, duplicates: Vec::new() });
     }
     parse_json(body)
-        .map_err(|error| unrecognized_body_error(body, expected, parse_error_message(&error)))
+        .map_err(|error| unrecognized_body_error(body, expected_kind, parse_error_message(&error)))
 }
 
 fn parse_json(body: &[u8]) -> Result<ParsedBody, serde_json::Error> {
@@ -62,11 +62,11 @@ pub(crate) fn go_json_type_name(value: &Value) -> &'static str {
     }
 }
 
-/// Returns the 400 error for a body that cannot be decoded as the `expected` kind.
+/// Returns the 400 error for a body that cannot be decoded as the `expected_kind` kind.
 pub(crate) fn unrecognized_body_error(
     body: &[u8],
-    expected: &str,
-    why: impl fmt::Display,
+    expected_kind: &str,
+    reason: impl fmt::Display,
 ) -> ApiError {
     let start = &body[..body.len().min(MAX_QUOTED_BYTES)];
     let mut shown = match body.first() {
@@ -78,7 +78,7 @@ pub(crate) fn unrecognized_body_error(
         shown.push_str(" ...");
     }
     ApiError::bad_request(format!(
-        "the object provided is unrecognized (must be of type {expected}): {why} ({shown})"
+        "the object provided is unrecognized (must be of type {expected_kind}): {reason} ({shown})"
     ))
 }
 

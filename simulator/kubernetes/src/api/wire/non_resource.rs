@@ -55,8 +55,8 @@ impl ApiServer {
         Ok(Some(reply))
     }
 
-    fn aggregated_discovery_reply(&self, core: bool) -> Reply {
-        let body = encode_json(&self.aggregated_discovery(core));
+    fn aggregated_discovery_reply(&self, is_core_group: bool) -> Reply {
+        let body = encode_json(&self.aggregated_discovery(is_core_group));
         Reply::from_bytes(200, AGGREGATED_DISCOVERY_MEDIA_TYPE, body)
     }
 }

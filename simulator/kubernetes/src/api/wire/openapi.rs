@@ -94,32 +94,32 @@ fn add_referenced_schemas(schema: &Value, schemas: &mut Map<String, Value>) {
     fields.chain(items).for_each(|below| add_referenced_schemas(below, schemas));
 }
 
-fn crd_openapi_schema_name(r: &Resource) -> String {
-    let reversed: Vec<&str> = r.group.split('.').rev().collect();
-    format!("{}.{}.{}", reversed.join("."), r.version, r.kind)
+fn crd_openapi_schema_name(resource: &Resource) -> String {
+    let reversed: Vec<&str> = resource.group.split('.').rev().collect();
+    format!("{}.{}.{}", reversed.join("."), resource.version, resource.kind)
 }
 
-fn crd_openapi_schema(r: &Resource, version: &CustomVersion) -> Value {
+fn crd_openapi_schema(resource: &Resource, version: &CustomVersion) -> Value {
     let mut schema = version.openapi.clone();
     crate::api::metadata::ensure_object(&mut schema["properties"])
         .extend(recorded_schemas().object.clone());
-    schema["x-kubernetes-group-version-kind"] = json!([group_version_kind(r)]);
+    schema["x-kubernetes-group-version-kind"] = json!([group_version_kind(resource)]);
     schema
 }
 
-fn group_version_kind(r: &Resource) -> Value {
-    json!({"group": r.group, "version": r.version, "kind": r.kind})
+fn group_version_kind(resource: &Resource) -> Value {
+    json!({"group": resource.group, "version": resource.version, "kind": resource.kind})
 }
 
-fn openapi_paths_for_resource(r: &Arc<Resource>) -> Vec<(String, Value)> {
-    let scope = if r.namespaced { "/namespaces/{namespace}" } else { "" };
-    let collection = format!("{}{scope}/{}", r.api_path(), r.plural);
+fn openapi_paths_for_resource(resource: &Arc<Resource>) -> Vec<(String, Value)> {
+    let scope = if resource.namespaced { "/namespaces/{namespace}" } else { "" };
+    let collection = format!("{}{scope}/{}", resource.api_path(), resource.plural);
     let operation = |action: &str, parameters: &[&str]| {
         let describe =
             |name: &&str| json!({"name": name, "in": "query", "schema": {"type": "string"}});
         let parameters: Vec<Value> = parameters.iter().map(describe).collect();
         json!({
-            "x-kubernetes-action": action, "x-kubernetes-group-version-kind": group_version_kind(r),
+            "x-kubernetes-action": action, "x-kubernetes-group-version-kind": group_version_kind(resource),
             "parameters": parameters, "responses": {"200": {"description": "OK"}},
         })
     };
@@ -138,9 +138,9 @@ fn openapi_paths_for_resource(r: &Arc<Resource>) -> Vec<(String, Value)> {
         "delete": operation("deletecollection", &select),
     });
     let mut paths = vec![(format!("{collection}/{{name}}"), object), (collection, whole)];
-    if r.namespaced {
+    if resource.namespaced {
         let everywhere = json!({"get": operation("list", &select)});
-        paths.push((format!("{}/{}", r.api_path(), r.plural), everywhere));
+        paths.push((format!("{}/{}", resource.api_path(), resource.plural), everywhere));
     }
     paths
 }

@@ -63,21 +63,21 @@ fn to_v2_schema(schema: Value) -> Value {
 struct ProtobufBuilder(Vec<u8>);
 
 impl ProtobufBuilder {
-    fn with_bytes(mut self, number: u32, content: &[u8]) -> Self {
-        encode_key(number, WireType::LengthDelimited, &mut self.0);
+    fn with_bytes(mut self, field_number: u32, content: &[u8]) -> Self {
+        encode_key(field_number, WireType::LengthDelimited, &mut self.0);
         encode_varint(content.len() as u64, &mut self.0);
         self.0.extend_from_slice(content);
         self
     }
 
-    fn with_message(self, number: u32, message: Self) -> Self {
-        self.with_bytes(number, &message.0)
+    fn with_message(self, field_number: u32, message: Self) -> Self {
+        self.with_bytes(field_number, &message.0)
     }
 
-    /// Appends `value` as the protobuf field with tag `number`. Appends nothing if `value` is not a string.
-    fn with_string(self, number: u32, value: &Value) -> Self {
+    /// Appends `value` as the protobuf field with tag `field_number`. Appends nothing if `value` is not a string.
+    fn with_string(self, field_number: u32, value: &Value) -> Self {
         match value.as_str() {
-            Some(text) => self.with_bytes(number, text.as_bytes()),
+            Some(text) => self.with_bytes(field_number, text.as_bytes()),
             None => self,
         }
     }

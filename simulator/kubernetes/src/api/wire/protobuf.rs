@@ -273,7 +273,7 @@ fn length_delimited_fields(message: &[u8]) -> Result<Vec<&[u8]>, ProtobufError> 
     Ok(found.collect())
 }
 
-fn decode_time(bytes: &[u8], form: &str) -> Result<Value, ProtobufError> {
+fn decode_time(bytes: &[u8], time_format: &str) -> Result<Value, ProtobufError> {
     let (mut seconds, mut nanos, mut given) = (0, 0, false);
     for (number, raw) in split_fields(bytes)? {
         if let WireValue::Number(value) = raw {
@@ -286,7 +286,7 @@ fn decode_time(bytes: &[u8], form: &str) -> Result<Value, ProtobufError> {
     }
     // Go writes its zero time as an empty message.
     let time = Timestamp::new(seconds, nanos).ok().filter(|_| given);
-    Ok(time.map_or(Value::Null, |time| time.strftime(form).to_string().into()))
+    Ok(time.map_or(Value::Null, |time| time.strftime(time_format).to_string().into()))
 }
 
 fn decode_int_or_string(bytes: &[u8]) -> Result<Value, ProtobufError> {

@@ -77,7 +77,7 @@ impl Query {
         }
     }
 
-    pub(crate) fn field_validation(&self, options: &str) -> ApiResult<FieldValidation> {
+    pub(crate) fn field_validation(&self, options_kind: &str) -> ApiResult<FieldValidation> {
         match self.get("fieldValidation") {
             None | Some("Warn") => Ok(FieldValidation::Warn),
             Some("Ignore") => Ok(FieldValidation::Ignore),
@@ -85,7 +85,7 @@ impl Query {
             Some(other) => {
                 let known = ["", "Ignore", "Strict", "Warn"];
                 let cause = StatusCause::unsupported("fieldValidation", other, &known);
-                Err(ApiError::invalid_options(options, &[cause]))
+                Err(ApiError::invalid_options(options_kind, &[cause]))
             }
         }
     }

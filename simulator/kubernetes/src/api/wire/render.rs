@@ -79,8 +79,8 @@ impl Renderer {
     }
 
     /// Serializes a watch event as one line of JSON.
-    pub(crate) fn render_event(&self, now: Timestamp, verb: &str, object: &Value) -> Bytes {
-        let mut line = format!("{{\"type\":\"{verb}\",\"object\":").into_bytes();
+    pub(crate) fn render_event(&self, now: Timestamp, event_type: &str, object: &Value) -> Bytes {
+        let mut line = format!("{{\"type\":\"{event_type}\",\"object\":").into_bytes();
         line.extend_from_slice(&self.render_object(now, object));
         line.extend_from_slice(b"}\n");
         line.into()
@@ -89,14 +89,14 @@ impl Renderer {
     fn render_table<'a>(
         &self,
         now: Timestamp,
-        included: IncludeObject,
+        include_object: IncludeObject,
         meta: Value,
         objects: impl Iterator<Item = &'a Value>,
     ) -> Value {
         let mut rows = Vec::new();
         for object in objects {
             let mut row = json!({"cells": self.printer.row_cells(now, object)});
-            match included {
+            match include_object {
                 IncludeObject::Nothing => {}
                 IncludeObject::Metadata => row["object"] = partial_object_metadata(object),
                 IncludeObject::Object => row["object"] = object.clone(),

@@ -77,8 +77,8 @@ pub(crate) enum IncludeObject {
 
 impl ResponseFormat {
     /// Returns the first supported format in an `Accept` header.
-    pub(crate) fn negotiate(accept: &str, include: Option<&str>) -> ApiResult<Self> {
-        let included = match include {
+    pub(crate) fn negotiate(accept: &str, include_object: Option<&str>) -> ApiResult<Self> {
+        let included = match include_object {
             Some("None") => IncludeObject::Nothing,
             Some("Object") => IncludeObject::Object,
             _ => IncludeObject::Metadata,

@@ -84,16 +84,16 @@ fn printer_column_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -
     }
 }
 
-pub(crate) fn non_empty_str_or<'a>(value: &'a Value, absent: &'a str) -> &'a str {
-    value.as_str().filter(|text| !text.is_empty()).unwrap_or(absent)
+pub(crate) fn non_empty_str_or<'a>(value: &'a Value, fallback: &'a str) -> &'a str {
+    value.as_str().filter(|text| !text.is_empty()).unwrap_or(fallback)
 }
 
 pub(crate) fn join_with_commas_or<'a>(
     texts: impl Iterator<Item = &'a str>,
-    absent: &str,
+    fallback: &str,
 ) -> String {
     let joined = texts.collect::<Vec<_>>().join(",");
-    if joined.is_empty() { absent.to_owned() } else { joined }
+    if joined.is_empty() { fallback.to_owned() } else { joined }
 }
 
 /// Formats labels or a selector as `a=b,c=d`, or `<none>` if empty.

@@ -208,7 +208,7 @@ impl<'a> RestartCheck<'a> {
         &self,
         cluster: &Cluster,
         log: &WriteLog,
-        mut ages: ObjectCreationSteps,
+        mut creation_steps: ObjectCreationSteps,
     ) -> Result<RunOutcome, RestartFailure> {
         let mut states = Vec::new();
         let steps = self.steps.iter().map(Some);
@@ -219,8 +219,8 @@ impl<'a> RestartCheck<'a> {
             self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
             check_nothing_unsupported(state::unmodelled_features(&api))?;
-            ages.record(&api, &format!("after {}", state::step_name(number)));
-            states.push(ClusterState::capture(&api, log.generated_names(), &ages, &self.ignored));
+            creation_steps.record(&api, &format!("after {}", state::step_name(number)));
+            states.push(ClusterState::capture(&api, log.generated_names(), &creation_steps, &self.ignored));
         }
         Ok(RunOutcome { states, writes: log.write_count() })
     }
@@ -228,11 +228,11 @@ impl<'a> RestartCheck<'a> {
     async fn run_step(
         &self,
         cluster: &Cluster,
-        number: usize,
+        step_number: usize,
         step: &(dyn Step + 'a),
     ) -> Result<(), RestartFailure> {
         let finished = timeout(self.time_limit(), step.run(cluster)).await;
-        finished.map_err(|_| RestartFailure::StepTimedOut { step: number })
+        finished.map_err(|_| RestartFailure::StepTimedOut { step: step_number })
     }
 
     async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {

@@ -41,8 +41,8 @@ pub(super) struct WriteLog(watch::Sender<WriteLogState>);
 
 impl WriteLog {
     /// Creates a log that kills the controller after the write with this number, counted from 1.
-    pub(super) fn with_kill_after_write(number: Option<usize>) -> Self {
-        Self(watch::Sender::new(WriteLogState { kill_after: number, ..WriteLogState::default() }))
+    pub(super) fn with_kill_after_write(write_number: Option<usize>) -> Self {
+        Self(watch::Sender::new(WriteLogState { kill_after: write_number, ..WriteLogState::default() }))
     }
 
     pub(super) fn start_process(&self) -> Process {

@@ -62,10 +62,10 @@ pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
 
 impl ObjectCreationSteps {
-    /// Records `when`, such as "by the setup", as the creation step of each object that is new since the last call.
-    pub(super) fn record(&mut self, api: &ApiServer, when: &str) {
+    /// Records `step_label`, such as "by the setup", as the creation step of each object that is new since the last call.
+    pub(super) fn record(&mut self, api: &ApiServer, step_label: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
-            self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {when}>"));
+            self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {step_label}>"));
         }
     }
 }
@@ -100,7 +100,7 @@ impl ClusterState {
     pub(super) fn capture(
         api: &ApiServer,
         generated: BTreeSet<String>,
-        ages: &ObjectCreationSteps,
+        creation_steps: &ObjectCreationSteps,
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
@@ -121,7 +121,7 @@ impl ClusterState {
         for (resource, objects) in &objects {
             for object in objects {
                 let normalizer =
-                    ObjectNormalizer { generated: &generated, ages, object, kind: &resource.kind };
+                    ObjectNormalizer { generated: &generated, ages: creation_steps, object, kind: &resource.kind };
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
                 state
