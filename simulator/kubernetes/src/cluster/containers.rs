@@ -81,9 +81,11 @@ pub(super) struct ProgramlessRuntime {
     container_count: u64,
 }
 
-/// Each time a container starts, ends the containers that should exit at once, such as init containers. This is a
-/// separate task because only the pod's spec says which are init containers, and the API server is locked while a
-/// kubelet starts a container.
+/// Runs the background task that makes containers exit right after they start: init containers, and those set to
+/// [`Behavior::Exit`].
+///
+/// The runtime's `start` method cannot do this. Identifying an init container requires reading the pod from the API
+/// server, which is locked during `start`.
 pub(super) async fn run_container_exit_loop(
     api: Arc<Mutex<ApiServer>>,
     runtime: Arc<Mutex<ProgramlessRuntime>>,
@@ -167,7 +169,8 @@ impl ContainerRuntime for ProgramlessRuntime {
     fn start(&mut self, pod_uid: &str, container: &Container) -> Result<ContainerId, StartFailed> {
         let failed = |reason: &str, message| StartFailed { reason: reason.to_owned(), message };
         let Some(pod) = self.sandboxes.get(pod_uid).cloned() else {
-            return Err(failed("CreateContainerError", "the pod has no sandbox".to_owned()));
+            let message = "cannot create the container: its pod sandbox does not exist".to_owned();
+            return Err(failed("CreateContainerError", message));
         };
         let (name, image) = (container.name.clone(), container.image.clone());
         let container = RunningContainer { pod, name, image };

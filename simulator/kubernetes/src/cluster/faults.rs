@@ -1,6 +1,6 @@
 //! Faults in the requests and watches of the controller under test.
 //!
-//! Invariants: a fault counts as fired only when it changed what a client saw.
+//! Invariants: [`Fault::fired`] counts only the times that a fault had an effect that a client could observe.
 
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ pub struct Requests {
 }
 
 impl Requests {
-    /// Selects requests by verb and resource. As in a Role, `resource` is a plural name such as `deployments`, and a
-    /// subresource is selected only by its own name, such as `deployments/status`.
+    /// Selects requests by verb and resource. As in a Role, `resource` is a plural name such as `deployments`. That
+    /// name does not match subresources: to select status requests, pass `deployments/status`.
     pub fn new(verb: Verb, resource: &str) -> Self {
         Self { target: Some((verb, resource.to_owned())), ..Self::writes() }
     }
@@ -72,7 +72,8 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Returns how many requests the fault has affected, events it has held back, or watches it has expired.
+    /// Returns how many times the fault has taken effect. Each affected request, stalled watch event or expired watch
+    /// counts once.
     #[must_use]
     pub fn fired(&self) -> usize {
         self.table.0.borrow()[self.index].fired
@@ -85,7 +86,9 @@ impl Fault {
 }
 
 /// Fault injection. Faults affect [`Cluster::controller_client`] and [`Cluster::service_account_client`], but not
-/// [`Cluster::client`]. Each method panics unless the resource is a plain plural name, such as `deployments`.
+/// [`Cluster::client`].
+///
+/// Name resources by their lowercase plural, such as `deployments`. These methods panic on `Deployment` or `deploy`.
 impl Cluster {
     /// Answers requests with a `Status` of this HTTP code, such as 409, 429 or 500. The API server never sees them.
     ///
@@ -101,8 +104,8 @@ impl Cluster {
         self.inject(requests, FaultEffect::Delay(delay))
     }
 
-    /// Lets the API server apply requests, then resets the connection instead of replying. A request that the API
-    /// server rejects gets its reply and is not counted.
+    /// Drops the replies to successful requests: the API server applies each request, but the client sees a connection
+    /// reset. A rejected request gets its normal reply and does not use up the fault.
     pub fn lose_reply(&self, requests: Requests) -> Fault {
         self.inject(requests, FaultEffect::LoseReply)
     }
@@ -184,7 +187,10 @@ impl FaultTable {
         Fault { table: self.clone(), index }
     }
 
-    /// Counts one hit on the oldest fault that matches `call` and that `select` accepts. Returns `select`'s result.
+    /// Triggers the oldest fault that applies to `call`, and increments its `fired` count.
+    ///
+    /// `select` filters the faults by index and effect: it returns `None` to pass over a fault. This method returns the
+    /// value that `select` gave for the triggered fault.
     fn trigger_matching_fault<T>(
         &self,
         call: &ApiRequest,
@@ -232,8 +238,8 @@ impl FaultTable {
         .is_some()
     }
 
-    /// Wraps a watch stream so that current and future faults affect it. `start_revision` is the revision after which the watch
-    /// starts, or `None` if it sets `sendInitialEvents`.
+    /// Wraps a watch stream so that faults affect it, including faults that are injected later. The watch sends the
+    /// changes after `start_revision`. Pass `None` for a watch with `sendInitialEvents`.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,

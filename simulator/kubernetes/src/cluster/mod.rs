@@ -41,7 +41,8 @@ use crate::{
     },
 };
 
-/// How long ago a new cluster appears to have started, so that its Nodes and default ServiceAccounts already exist.
+/// How far a new cluster's start time is backdated. The control plane uses this time to create the Nodes and default
+/// ServiceAccounts before the test begins.
 const INITIAL_CLUSTER_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.
@@ -69,7 +70,7 @@ pub struct Cluster {
     server: Arc<Server>,
     containers: Arc<Mutex<ProgramlessRuntime>>,
     wait_timeout: Duration,
-    /// Aborts the tasks when dropped.
+    /// The cluster's background tasks, such as the control plane. Dropping the cluster aborts them.
     _tasks: JoinSet<()>,
 }
 
@@ -128,8 +129,8 @@ impl Cluster {
         self.server.client(Caller::controller(Some((namespace.to_owned(), name.to_owned()))))
     }
 
-    /// Returns the API server's message for each distinct request that RBAC has denied. It names the account, the verb
-    /// and the resource. A ServiceAccount that made a request but did not exist is listed too.
+    /// Returns one error message for each distinct request that RBAC denied. Each message names the account, verb and
+    /// resource. The list also reports requests from ServiceAccounts that did not exist.
     #[must_use]
     pub fn denied_requests(&self) -> Vec<String> {
         let mut denied: Vec<String> = self.server.failed_logins.lock().iter().cloned().collect();
@@ -144,7 +145,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates a cluster that started [`INITIAL_CLUSTER_AGE`] ago, and runs its control plane up to `now`.
+/// Creates the API server and control plane, and simulates their startup. The startup is backdated by
+/// [`INITIAL_CLUSTER_AGE`], so that it ends at `now`.
 fn bootstrap(
     seed: u64,
     now: Timestamp,

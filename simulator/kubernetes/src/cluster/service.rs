@@ -26,7 +26,8 @@ use crate::api::{
     ApiError, ApiResponse, ApiServer, Reply, Request, Watch, resource::SERVICE_ACCOUNTS,
 };
 
-/// The latency of every request. Without it, a client in a busy loop would keep a paused clock from advancing.
+/// The latency of every request. Tokio's paused clock advances only when all tasks are waiting. Without this delay, a
+/// client that sends requests in a tight loop would freeze time.
 const REQUEST_DELAY: Duration = Duration::from_millis(1);
 
 type HttpResponse = Response<UnsyncBoxBody<Bytes, Infallible>>;
@@ -39,7 +40,7 @@ pub(super) enum Caller {
     Controller {
         /// The ServiceAccount that the controller runs as, or `None` for the cluster administrator.
         account: Option<Account>,
-        /// The controller's current process, if a `RestartCheck` runs the controller.
+        /// The handle through which a `RestartCheck` logs the controller's writes and kills it. `None` in other tests.
         process: Option<Process>,
     },
 }
@@ -112,7 +113,8 @@ impl Server {
         tokio::select! {
             biased;
             () = self.wait_until_stopped() => {
-                let why = "the simulated cluster was dropped";
+                let why = "the simulated cluster was dropped. Keep the `Cluster` value alive \
+                           while its clients are in use";
                 Err(io::Error::new(io::ErrorKind::ConnectionRefused, why).into())
             }
             response = response => response,
@@ -193,7 +195,7 @@ impl Server {
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
         let Some(response) = self.handle(caller, call, request) else { return pending().await };
         if response.code() < 300 && self.faults.trigger_lost_reply_fault(call) {
-            self.trace.record("fault", format_args!("the reply to {call} is lost"));
+            self.trace.record("fault", format_args!("{call} succeeded, but its reply was lost"));
             return Err(io::Error::from(io::ErrorKind::ConnectionReset).into());
         }
         Ok(match response {

@@ -8,7 +8,8 @@ use tokio::time::timeout;
 
 use super::{Cluster, ClusterError, request::format_request_list};
 
-/// How often a wait rechecks its condition if no object changes, in case the condition depends on external state.
+/// The longest pause between two checks of a wait condition. Checking only on object changes is not enough, because the
+/// condition may depend on state outside the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Cluster {

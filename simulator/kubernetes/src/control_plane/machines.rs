@@ -46,7 +46,7 @@ impl ControlPlane {
         let what = match deleted {
             Ok(_) => "machine removed permanently".to_owned(),
             Err(error) => {
-                format!("machine removed permanently, but deleting its Node failed: {error}")
+                format!("machine removed permanently, but deleting its Node object failed: {error}")
             }
         };
         self.notes.push(TraceEntry { who: node.to_owned(), what });

@@ -203,7 +203,7 @@ impl ControlPlane {
         Arc::clone(&self.firewall)
     }
 
-    /// Returns the latest and previous instance of a pod's container, for reading logs.
+    /// Returns the last two runs of a pod's container, which `kubectl logs` and `kubectl logs --previous` read.
     #[must_use]
     pub fn container_instances(
         &self,
@@ -214,12 +214,12 @@ impl ControlPlane {
         self.kubelets.container_runs(namespace, pod, container)
     }
 
-    /// Returns the log that the kubelet saved for a container that the runtime has removed.
+    /// Returns the kubelet's saved copy of a removed container's log.
     pub(super) fn saved_log(&self, container: ContainerId) -> Option<Vec<String>> {
         self.kubelets.saved_log(container)
     }
 
-    /// Turns a node on or off, or injects a kubelet fault: the kubelet is down, or stops refreshing mounted files.
+    /// Sets a node's state: on, off, or on with a faulty kubelet. See [`NodePowerState`] for the kubelet faults.
     pub fn set_node_power_state(
         &mut self,
         api: &mut ApiServer,

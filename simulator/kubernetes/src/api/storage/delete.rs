@@ -121,9 +121,10 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Returns the propagation policy for a delete request that sets none. This is `Orphan` if the kind defaults to it and
-/// `live` has no deletion policy yet. Otherwise it is `None`.
+/// Returns the propagation policy for a delete request that sets none: `Orphan` for kinds that orphan by default, and
+/// otherwise `None`.
 fn default_propagation(resource: &Resource, live: &Value) -> Option<Propagation> {
+    // The default must not override a policy that an earlier delete or a finalizer has already chosen.
     let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);
     (resource.rules.orphan_warning.is_some() && !is_chosen).then_some(Propagation::Orphan)
 }
@@ -143,7 +144,8 @@ fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation
     metadata::set_or_remove(metadata::metadata_mut(object), "finalizers", kept);
 }
 
-/// Sets `deletionTimestamp` and the grace period, or shortens them if the object is already terminating.
+/// Marks `object` as terminating by setting `deletionTimestamp` and the grace period. If the object is already
+/// terminating, this can only shorten its grace period.
 fn mark_for_deletion(now: Timestamp, resource: &Resource, object: &mut Value, grace_seconds: Option<i64>) {
     if object.is_terminating() {
         return shorten_grace_period(now, object, grace_seconds);
@@ -163,8 +165,8 @@ fn mark_for_deletion(now: Timestamp, resource: &Resource, object: &mut Value, gr
     }
 }
 
-/// Shortens the grace period of a terminating object. A request for an equal or longer period has no effect
-/// (`BeforeDelete` in the API server's registry).
+/// Shortens the grace period of a terminating object to `grace_seconds`. An equal or longer period has no effect. This
+/// mirrors `BeforeDelete` in kube-apiserver's registry package.
 fn shorten_grace_period(now: Timestamp, object: &mut Value, grace_seconds: Option<i64>) {
     let metadata = &object["metadata"];
     let given = metadata["deletionGracePeriodSeconds"].as_i64();

@@ -109,7 +109,7 @@ impl ApiServer {
     }
 }
 
-/// Runs a server-side apply with the schema `type_schema`, and converts failures to API errors.
+/// Runs a server-side apply, and converts failures to API errors.
 pub(crate) fn server_side_apply(
     live: Option<&Value>,
     applied: &Value,

@@ -51,7 +51,8 @@ pub(crate) struct HistoryEntry {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) verb: ChangeType,
-    /// The object after the change. For a deletion, its final state with the revision of the deletion.
+    /// The object after the change. For a deletion, this is the object's last state, with `resourceVersion` set to the
+    /// revision at which it was deleted.
     pub(crate) object: Arc<Value>,
     pub(crate) previous: Option<Arc<Value>>,
     /// The watch event as JSON, encoded on first use and shared by all watches.
@@ -65,7 +66,8 @@ pub struct CreateDeleteCounts {
     pub deleted: u64,
 }
 
-/// Storage key of Events. Unlike other objects, Events expire, and have no watch cache or create/delete counts.
+/// The resource name under which Events are stored. Events are special: they expire, have no watch cache, and are left
+/// out of [`CreateDeleteCounts`].
 const EVENTS_RESOURCE: &str = "events";
 
 /// All API objects at the current revision, and their recent history.
@@ -75,7 +77,7 @@ pub(crate) struct Store {
     revision: u64,
     compacted: u64,
     last_compaction: Option<Timestamp>,
-    /// Writes of Event objects, oldest first, used to expire them.
+    /// The expiry queue for Event objects. It holds one entry per write of an Event, oldest first.
     events: VecDeque<Arc<HistoryEntry>>,
     churn: BTreeMap<String, CreateDeleteCounts>,
     /// For each resource, the revisions that its watch cache still holds.
@@ -112,7 +114,8 @@ impl Store {
         }
     }
 
-    /// Returns how often each object was created and deleted, keyed by `RESOURCE NAMESPACE/NAME`.
+    /// Returns the number of creations and deletions for each object name. Keys have the form
+    /// `RESOURCE NAMESPACE/NAME`.
     pub(crate) fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         &self.churn
     }

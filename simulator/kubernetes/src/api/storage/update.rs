@@ -162,8 +162,8 @@ impl ApiServer {
         self.store_unless_dry_run(writer, resource, object)
     }
 
-    /// Whether storage would be unchanged if `served` were written back. `served` is the object as clients see it. Even
-    /// an unedited object can change storage: writing converts it to the CRD's current storage version.
+    /// Whether the stored object equals `served` after `served` is converted to the storage version. `served` is the
+    /// object as clients see it. The two can differ without any edit, if the CRD's storage version has changed.
     fn is_rewrite_a_no_op(&self, resource: &Resource, served: &Arc<Value>) -> bool {
         self.store.get(&resource.id, served.namespace(), served.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, served)
@@ -172,7 +172,8 @@ impl ApiServer {
     }
 }
 
-/// Whether a terminating `object` can leave storage: no grace period, finalizer or kind-specific rule holds it.
+/// Whether `object` is terminating and nothing blocks its removal. A grace period, a finalizer or a rule specific to
+/// the object's kind can block it.
 pub(crate) fn can_be_removed(resource: &Resource, object: &Value) -> bool {
     let grace = object["metadata"]["deletionGracePeriodSeconds"].as_i64().unwrap_or(0);
     object.is_terminating()
@@ -224,7 +225,7 @@ pub(crate) fn check_uid(resource: &Resource, object: &Value, stored_uid: &str) -
     Err(ApiError::conflict(resource, name, why))
 }
 
-/// Returns the `resourceVersion` that the client sent, treating "0" as unset.
+/// Returns the `resourceVersion` that the client sent, or an empty string if it sent none or "0".
 pub(crate) fn requested_resource_version(object: &Value) -> &str {
     let version = object.resource_version();
     if version == "0" { "" } else { version }

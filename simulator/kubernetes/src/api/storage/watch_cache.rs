@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 const MIN_WATCH_CACHE_CAPACITY: usize = 100;
 const MAX_WATCH_CACHE_CAPACITY: usize = 100 * 1024;
 
-/// A full watch cache doubles its capacity if the changes that it holds cover less than this much time.
+/// How much history a watch cache tries to hold. A full cache doubles in size if its oldest change is newer than this.
 const WATCH_CACHE_TARGET_HISTORY: SignedDuration = SignedDuration::from_secs(75);
 
 /// The range of revisions that one resource's watch cache currently holds.

@@ -154,9 +154,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `precision_nanos`. `precision_nanos` is in
-    /// units of 10^-9. For example, resource lists use 10^6, because Kubernetes rounds them to `1m`
-    /// (`SetDefaults_ResourceList`).
+    /// Rounds the quantity `value` up to a multiple of `precision_nanos`, and rewrites it in canonical form. For
+    /// example, a precision of 1,000,000 rounds to `1m`, as Kubernetes does in `SetDefaults_ResourceList`.
     fn decode_quantity(&self, value: &mut Value, precision_nanos: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),
@@ -218,8 +217,8 @@ fn decode_time(value: &mut Value) -> DecodeResult {
     Ok(())
 }
 
-/// Builds the error that Go's `time.Parse` returns when `text` does not match the format `layout`. `text_part` is the piece
-/// of `text` at which parsing failed, and `layout_part` is the piece of `layout` that it should have matched.
+/// Builds an error worded like that of Go's `time.Parse`:
+/// `parsing time TEXT as LAYOUT: cannot parse TEXT_PART as LAYOUT_PART`.
 fn go_time_parse_error(text: &str, layout: &str, text_part: &str, layout_part: &str) -> DecodeError {
     let why = format!("cannot parse {text_part:?} as {layout_part:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))

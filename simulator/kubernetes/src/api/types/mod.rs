@@ -1,4 +1,5 @@
-//! Describes the Go types of Kubernetes' built-in kinds, so that JSON can be decoded as in Go, including `omitempty`.
+//! Describes the Go types of Kubernetes' built-in kinds. The simulator uses them to decode JSON as kube-apiserver does,
+//! for example to drop empty `omitempty` fields.
 //!
 //! The descriptions are built once per process from OpenAPI definitions recorded from a real API server.
 

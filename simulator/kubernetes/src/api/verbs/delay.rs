@@ -1,5 +1,5 @@
-//! Decides which requests the API server delays, and until when. A read may wait for a future `resourceVersion`, and a
-//! create may wait because its CRD is new.
+//! Decides which requests the API server delays, and until when. A read waits if it asks for a `resourceVersion` that
+//! the store has not reached. Creating a custom resource waits if the CRD has only just been established.
 //!
 //! Invariants: a request has no effect while it is delayed. The caller sleeps, then checks the request again.
 
@@ -16,8 +16,8 @@ use crate::api::{
 const REVISION_WAIT_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 impl ApiServer {
-    /// Returns the time until which the server must delay `request`, or `None` if there is no delay. `arrived_at` is when
-    /// the request came in. Call this again whenever the store changes, because a change can end the delay early.
+    /// Returns the time until which the server must delay `request`, or `None` if there is no delay. Call this again
+    /// whenever the store changes, because a change can end the delay early.
     pub fn delayed_until(
         &mut self,
         arrived_at: Timestamp,

@@ -94,7 +94,8 @@ impl ApiServer {
 struct ParsedDeleteOptions {
     options: DeleteOptions,
     dry_run: bool,
-    /// Whether a deletion that is still pending gets the status `202 Accepted` instead of `200 OK`.
+    /// Whether to reply `202 Accepted` instead of `200 OK` if the object is only marked for deletion. True for requests
+    /// with `orphanDependents: false`.
     replies_202_if_pending: bool,
 }
 

@@ -21,7 +21,7 @@ use crate::api::{
     wire::{query::Query, response::Reply},
 };
 
-/// The range, in seconds, from which the timeout of a watch without `timeoutSeconds` is drawn.
+/// The range of default watch timeouts, in seconds. A watch without `timeoutSeconds` gets a random value in this range.
 const DEFAULT_WATCH_TIMEOUT_SECS: std::ops::Range<i64> = 1800..3600;
 
 impl ApiServer {

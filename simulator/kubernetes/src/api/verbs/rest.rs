@@ -70,7 +70,7 @@ impl<'a> ParsedApiRequest<'a> {
         value.and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
-    /// The media type of the body, without parameters.
+    /// Returns the request's `Content-Type` without parameters such as `; charset=utf-8`.
     pub(crate) fn media_type(&self) -> &'a str {
         let value = self.header("content-type").split(';').next().unwrap_or_default().trim();
         if value.is_empty() { "application/json" } else { value }
@@ -272,15 +272,15 @@ impl ApiServer {
     }
 }
 
-/// Returns a copy of `request` with its protobuf body converted to JSON, or `None` for a patch or any other body.
-/// Invalid protobuf is reported later by the verb's handler, because the error message names the expected kind.
+/// Returns a copy of `request` with its protobuf body converted to JSON. Returns `None` if the request is a patch, or
+/// if the body is not valid protobuf.
 fn protobuf_request_to_json(request: &Request) -> Option<Request> {
     let content_type = request.headers().get(CONTENT_TYPE)?.to_str().ok()?;
     let is_protobuf = content_type.split(';').next() == Some(protobuf::K8S_PROTOBUF_MEDIA_TYPE);
     if !is_protobuf || request.method() == Method::PATCH || request.body().is_empty() {
         return None;
     }
-    // An error is reported later, when the expected kind is known.
+    // The verb's handler reports invalid protobuf later, because the error message names the expected kind.
     let object = protobuf::decode_protobuf_to_json(request.body()).ok()?;
     let mut converted = request.clone();
     converted.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

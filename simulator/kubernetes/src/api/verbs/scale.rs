@@ -67,8 +67,8 @@ impl ApiServer {
         Ok(Reply::json(200, &build_scale_subresource(&paths, &written)).into())
     }
 
-    /// Handles a write to the `scale` subresource of the stored object `live`. Returns the updated object. `body` is
-    /// the request body. If `kind` is set, the body is a patch of that type. Otherwise the body is a complete `Scale`.
+    /// Updates or patches the `scale` subresource of the stored object `live`, and returns the updated object. `body`
+    /// is a patch of type `kind`, or a complete `Scale` if `kind` is `None`.
     fn write_scale(
         &mut self,
         call: &ParsedApiRequest,
@@ -159,8 +159,8 @@ fn server_side_apply_to_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Builds the 500 error for a server-side apply to a custom resource's `scale`. kube-apiserver (up to 1.34) fails such
-/// an apply in two cases: the apply changes the replica count, or no field manager owns the replica count yet.
+/// Builds the 500 error with which kube-apiserver (up to 1.34) fails a server-side apply to a custom resource's
+/// `scale`. This happens if the apply changes the replica count, or if no field manager owns that count yet.
 fn crd_scale_apply_error(
     failed_step: &str,
     scale: &Resource,
@@ -212,7 +212,8 @@ fn build_scale_subresource(paths: &ScalePaths, object: &Value) -> Value {
     build_scale(&meta.into(), number(&paths.spec), number(&paths.status), &selector)
 }
 
-/// Normalizes a `Scale` request body as kube-apiserver's decoding does.
+/// Rebuilds a `Scale` request body with `replicas` as its `spec.replicas`. Unknown and empty fields of the spec and
+/// status are dropped as in [`build_scale`], which mirrors kube-apiserver's decoding.
 fn normalize_scale(body: &Value, replicas: i64) -> Value {
     let status = &body["status"];
     let selector = status["selector"].as_str().unwrap_or_default();

@@ -39,8 +39,8 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
-    /// The revision that the client is known to have: the watch's starting revision, or that of its initial events.
-    /// Periodic bookmarks are sent only after the watch has advanced past this revision.
+    /// The revision at which the client's view began: that of the initial events, or else the watch's starting
+    /// revision. Periodic bookmarks are sent only after the watch has advanced past this revision.
     pub(crate) client_revision: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,
@@ -53,7 +53,7 @@ pub(crate) enum InitialEventsMode {
     Changes,
     /// The watch first sends an `ADDED` event for every existing object, then an `initial-events-end` bookmark.
     State,
-    /// The initial events, if any, have already been sent.
+    /// The watch is past its initial events, and now streams changes.
     Done,
 }
 
@@ -62,7 +62,7 @@ pub(crate) enum InitialEventsMode {
 pub struct WatchOutput {
     /// The watch events to send, in order, each encoded as one line of JSON.
     pub lines: Vec<Bytes>,
-    /// The time to poll again even if nothing changes, or `None` if the watch has ended.
+    /// The deadline for the next `poll_events` call, even if no object changes. `None` if the watch has ended.
     pub next: Option<Timestamp>,
 }
 

@@ -26,7 +26,7 @@ use crate::{
     object::Meta,
 };
 
-/// The name of the Go type that kube-apiserver uses to read a body's `kind`. Its parse errors quote this name.
+/// The anonymous Go struct that kube-apiserver decodes `apiVersion` and `kind` into, as printed in its parse errors.
 const GO_TYPE_META_STRUCT: &str = r#"struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }"#;
 
 const SUPPORTED_MEDIA_TYPES: &str =
@@ -106,7 +106,7 @@ impl ApiServer {
         self.response_for_write(call, &target.r, 200, written)
     }
 
-    /// Checks that a patched object still decodes as its kind, and reports a failure as an invalid patch.
+    /// Rejects a patch whose result does not fit the built-in kind's Go type, such as a string in an integer field.
     fn check_patched_object(&self, resource: &Resource, patched: &Value) -> ApiResult<()> {
         let Some(of) = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind) else {
             return Ok(());
@@ -347,7 +347,8 @@ pub(crate) fn fill_and_check_apply_name(
     }
 }
 
-/// Adds the object's namespace and name to an internal (500) error from server-side apply. Leaves others unchanged.
+/// Adds the object's namespace, name and kind to a 500 error from server-side apply. Errors with any other status code
+/// are returned unchanged.
 fn prefix_error_with_name(
     resource: &Resource,
     (namespace, name): (&str, &str),

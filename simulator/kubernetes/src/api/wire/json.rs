@@ -18,7 +18,7 @@ pub(crate) struct ParsedBody {
     pub(crate) duplicates: Vec<String>,
 }
 
-/// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names the `expected_kind` kind.
+/// Parses `body` as JSON, or as YAML if `media_type` is YAML. Fails with a 400 that names `expected_kind`.
 pub(crate) fn parse_json_or_yaml_body(
     body: &[u8],
     media_type: &str,
@@ -62,7 +62,7 @@ pub(crate) fn go_json_type_name(value: &Value) -> &'static str {
     }
 }
 
-/// Returns the 400 error for a body that cannot be decoded as the `expected_kind` kind.
+/// Returns the 400 error for a body that cannot be decoded as `expected_kind`.
 pub(crate) fn unrecognized_body_error(
     body: &[u8],
     expected_kind: &str,

@@ -3,11 +3,13 @@
 //!
 //! Invariants: zero values of non-pointer Go fields are omitted, as in their JSON form.
 //!
-//! Field numbers are in `protobuf/messages.txt`, which follows the `generated.proto` files of Kubernetes 1.34. It has
-//! one message per line, with each field as `number:name:type`. Types: `s` string, `b` bool, `i` integer, `y` bytes,
-//! `d` double, `T` time, `U` time with microseconds, `q` quantity, `x` int-or-string, `j` JSON, `e` list of strings,
-//! `=name` a message. Prefixes: `*` a list, `%` a map with string keys, `^` an inlined message. The suffix `!` keeps
-//! zero values.
+//! Field numbers are in `protobuf/messages.txt`, which follows the `generated.proto` files of Kubernetes 1.34. The file
+//! has one message per line, with each field as `number:name:type`. For example, `3:args:*s` is a list of strings.
+//!
+//! - Types: `s` string, `b` bool, `i` integer, `y` bytes, `d` double, `T` time, `U` time with microseconds, `q`
+//!   quantity, `x` int-or-string, `j` JSON, `e` list of strings, `=name` a message.
+//! - Prefixes: `*` a list, `%` a map with string keys, `^` an inlined message.
+//! - Suffix: `!` keeps zero values.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -193,7 +195,8 @@ fn decode_message(
     Ok(object)
 }
 
-/// Whether the field `name` of `message` appears in JSON even when zero. True for Go pointers and unknown fields.
+/// Whether a field of a protobuf message appears in JSON even when its value is zero. True if the field is a pointer in
+/// Go, or is not listed in `protobuf/messages.txt`.
 pub(crate) fn field_keeps_zero_value(message: &str, name: &str) -> bool {
     let field =
         PROTOBUF_MESSAGE_DEFINITIONS.get(message).and_then(|message| find_field(message, name));

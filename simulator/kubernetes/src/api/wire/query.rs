@@ -64,7 +64,8 @@ impl Query {
         self.get("resourceVersion").map(parse).transpose()
     }
 
-    /// Whether the request has `dryRun=All`. Any other value is an error that names `options_kind`.
+    /// Whether the request has `dryRun=All`. Any other `dryRun` value is an error. `options_kind`, such as
+    /// `CreateOptions`, is used only in the error message.
     pub(crate) fn is_dry_run(&self, options_kind: &str) -> ApiResult<bool> {
         match self.get("dryRun") {
             None => Ok(false),

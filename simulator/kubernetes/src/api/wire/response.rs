@@ -63,7 +63,7 @@ pub(crate) enum ResponseFormat {
     Whole,
     /// Metadata only, as `PartialObjectMetadata`.
     Metadata,
-    /// A `Table`, whose rows include the given part of each object.
+    /// A `Table`, as `kubectl get` requests. [`IncludeObject`] says how much of the object each row embeds.
     Table(IncludeObject),
 }
 

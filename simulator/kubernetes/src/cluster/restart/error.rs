@@ -9,7 +9,8 @@ use crate::cluster::{ApiRequest, request::format_request_list};
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub struct RestartError {
-    /// The write after which the controller was restarted, as (number from 1, request). `None` if there was no restart.
+    /// The controller's last write before its restart, as (1-based write number, request). `None` if the check failed
+    /// without a restart.
     pub restart: Option<(usize, Box<ApiRequest>)>,
     pub failure: RestartFailure,
 }
@@ -18,8 +19,10 @@ pub struct RestartError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestartFailure {
-    /// The restart changed the settled state: the controller is not idempotent.
-    #[error("the cluster settled in a different state (- without the restart, + with it):\n{diff}")]
+    /// The cluster ended in a different state with the restart than without it, so the controller is not idempotent.
+    #[error(
+        "the restart led to a different cluster state (- without the restart, + with it):\n{diff}"
+    )]
     Diverged { diff: String },
     /// Two runs without a restart ended in different states, so the effect of a restart cannot be measured.
     #[error(
@@ -40,21 +43,28 @@ pub enum RestartFailure {
         format_request_list(.last_writes)
     )]
     NeverSettled { last_writes: Vec<String> },
-    /// The controller, a task or a step panicked.
+    /// The controller, a spawned tokio task or a test step panicked.
     #[error("the controller, a spawned task or a test step {message}")]
     Panicked { message: String },
     /// The test's setup (step 0) or a later step timed out. The limit is ten times `RestartCheck::quiet_period`.
-    #[error("{} of the test timed out. The time limit is ten times `RestartCheck::quiet_period`", step_name(*.step))]
-    StepTimedOut { step: usize },
-    /// The controller used a resource or a feature that the cluster lacks, so its work is incomplete.
     #[error(
-        "the simulated cluster does not support the requests or features below. If one of them uses \
-         a custom resource, apply the CRD in the test's setup. Not supported:{}", format_request_list(.what)
+        "{} of the test timed out. Check whether it waits for something that never happens. The \
+         limit is ten times `RestartCheck::quiet_period` (by default, about an hour of virtual \
+         time in total)", step_name(*.step)
+    )]
+    StepTimedOut { step: usize },
+    /// The controller could not finish its work, because it used a resource or feature that the simulated cluster
+    /// lacks.
+    #[error(
+        "the test needs a resource or feature that the simulated cluster lacks. For a custom \
+         resource, apply its CRD in the test's setup. Not supported:{}",
+        format_request_list(.what)
     )]
     NotServed { what: Vec<String> },
-    /// The controller's future completed.
+    /// The controller exited on its own. It must keep running until the check stops it.
     #[error(
-        "the controller's future completed, but `RestartCheck` needs a controller that runs until it is dropped"
+        "the controller exited on its own. The controller function passed to `RestartCheck::new` \
+         must run forever: await the controller there instead of spawning it"
     )]
     Returned,
     /// The controller's ServiceAccount lacks a permission.

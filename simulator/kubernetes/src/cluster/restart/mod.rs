@@ -1,7 +1,8 @@
-//! Restarts a controller after each of its writes in turn, and compares the states that the cluster settles in.
+//! Tests that a controller survives a crash after any of its writes. The test runs once per write, with a restart after
+//! that write. Each run must end in the same cluster state as a run without a restart.
 //!
-//! Invariants: every run has its own cluster and its own tokio runtime with a paused clock. A run that cannot be
-//! compared fails the check.
+//! Invariants: every run has its own cluster and its own tokio runtime with a paused clock. A run that yields no state
+//! to compare, for example because it times out, fails the check.
 
 mod error;
 mod panics;
@@ -27,7 +28,8 @@ use super::{
     service::{Account, Caller},
 };
 
-/// How long a controller must make no write to count as settled. Exceeds the common requeue interval of five minutes.
+/// The default time without writes after which a controller counts as done. It is longer than the common requeue
+/// interval of five minutes.
 const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
 /// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
 const MAX_QUIET_PERIODS: u32 = 10;
@@ -38,7 +40,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The stack size of the check's thread. Controller futures are large in debug builds.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Checks that a controller reaches the same state wherever it crashes.
+/// Checks that a controller produces the same cluster state even if it crashes after any one of its writes.
 ///
 /// The check first runs the controller undisturbed. Then, for each write, it repeats the run in a new cluster, kills
 /// the controller after the write is stored but before the reply arrives, and starts it again. Tasks that the killed
@@ -58,7 +60,7 @@ pub struct RestartCheck<'a> {
     quiet_period: Duration,
 }
 
-/// An `AsyncFn(&Cluster)` that can be boxed.
+/// The setup or a later step of a test. This trait exists because `AsyncFn(&Cluster)` cannot be a trait object.
 trait Step: Send {
     fn run<'a>(&'a self, cluster: &'a Cluster) -> LocalBoxFuture<'a, ()>;
 }
@@ -76,8 +78,10 @@ struct RunOutcome {
 }
 
 impl<'a> RestartCheck<'a> {
-    /// Creates a check. `setup` prepares each new cluster before the controller starts. `controller` must run the
-    /// controller with the given client until it is dropped, and must keep no in-memory state between calls.
+    /// Creates a check. `setup` prepares each new cluster before the controller starts.
+    ///
+    /// `controller` is called on every start and restart. It must return a future that runs the controller with the
+    /// given client and never completes. It must keep no in-memory state between calls.
     pub fn new<F: Future<Output = ()> + 'a>(
         setup: impl AsyncFn(&Cluster) + Send + 'a,
         controller: impl Fn(Client) -> F + Send + 'a,
@@ -92,8 +96,8 @@ impl<'a> RestartCheck<'a> {
         }
     }
 
-    /// Adds a step, such as an edit or a deletion, that runs once the controller has settled. The states before and
-    /// after every step are compared.
+    /// Adds a test step, such as an edit or a deletion, that runs once the controller has stopped writing. The cluster
+    /// state must match that of a run without a restart, both before and after the step.
     pub fn then(mut self, step: impl AsyncFn(&Cluster) + Send + 'a) -> Self {
         self.steps.push(Box::new(step));
         self
@@ -104,22 +108,26 @@ impl<'a> RestartCheck<'a> {
         Self { account: Some((namespace.to_owned(), name.to_owned())), ..self }
     }
 
-    /// Ignores a field that is meant to differ, such as a random password. `pointer` is a JSON pointer as the diff
-    /// prints it, for example `ignore("Secret", "/data/password")`.
+    /// Excludes a field from the comparison between runs, for example a random password:
+    /// `ignore("Secret", "/data/password")`. `pointer` is the field's JSON pointer, as shown in the failure message.
     pub fn ignore(mut self, kind: &str, pointer: &str) -> Self {
         self.ignored.push((kind.to_owned(), pointer.to_owned()));
         self
     }
 
-    /// Sets how long the controller must make no write to count as settled. The default is six minutes of virtual time.
-    /// Failed writes count too, except for `AlreadyExists` and `NotFound` errors. The check fails if settling after a
-    /// step takes more than ten such periods, or if a run has more than 1,000 writes.
+    /// Sets the time without writes after which the controller counts as done. The default is six minutes of virtual
+    /// time. A failed write also resets the timer, unless the error is `AlreadyExists` or `NotFound`.
+    ///
+    /// The check fails if the controller is not done within ten such periods after a step. It also fails if a run has
+    /// more than 1,000 writes.
     pub fn quiet_period(self, quiet_period: Duration) -> Self {
         Self { quiet_period, ..self }
     }
 
-    /// Runs the check, and returns the writes after which it restarted the controller. It blocks while it runs in
-    /// virtual time on a thread of its own, so it works in both `#[test]` and `#[tokio::test]`.
+    /// Runs the check, and returns the writes after which the controller was restarted.
+    ///
+    /// This call blocks. The check uses its own thread and virtual time, so it works in both `#[test]` and
+    /// `#[tokio::test]`.
     ///
     /// To notice panics in spawned tasks, the first call wraps the process's panic hook.
     ///
@@ -243,8 +251,8 @@ impl<'a> RestartCheck<'a> {
         timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
-    /// Returns how long the controller must make no write to count as settled, plus its downtime during a restart,
-    /// which must not count as quiet.
+    /// Returns how long to wait for another write before the controller counts as done. The restart delay is added to
+    /// the quiet period, so that a controller that is down is not mistaken for an idle one.
     fn quiet_period_with_restart_delay(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }

@@ -11,7 +11,8 @@ thread_local! {
     static FIRST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-/// Runs `body`, and fails with the message of the first panic on this thread, even if `body` caught it.
+/// Runs `body`, and returns the first panic message as `Err` if anything on this thread panics. This includes panics
+/// that are caught inside `body`, such as those of tokio tasks.
 pub(super) fn catch_all_panics<T>(body: impl FnOnce() -> T) -> Result<T, String> {
     // Stable tokio has no other way to learn of a panic in a detached task.
     static INSTALL_PANIC_HOOK: Once = Once::new();

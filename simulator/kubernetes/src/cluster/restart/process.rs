@@ -1,4 +1,4 @@
-//! Records a controller's writes in one run of a restart check, and kills it after the chosen one.
+//! Logs a controller's writes during one run of a `RestartCheck`, and kills the controller after its Nth write.
 
 use std::{
     collections::BTreeSet,
@@ -25,9 +25,11 @@ const MAX_WRITES_IN_ERROR: usize = 5;
 #[derive(Default)]
 struct WriteLogState {
     writes: Vec<ApiRequest>,
-    /// Successful and failed writes, with their HTTP codes. Either kind shows that the controller is still working.
+    /// The successful and failed writes, with their HTTP codes. Failed writes are included because a controller that
+    /// keeps retrying has not finished its work.
     attempts: Vec<String>,
-    /// The names that written objects got from `generateName`. Kept because a status may mention a deleted object.
+    /// The names that the API server generated (`generateName`) for objects that the controller wrote. Their random
+    /// suffixes must be masked even after the objects are deleted, because a status may still mention them.
     generated_names: BTreeSet<String>,
     /// The requests for a resource or feature that the cluster does not serve.
     unserved: BTreeSet<String>,
@@ -40,7 +42,8 @@ struct WriteLogState {
 pub(super) struct WriteLog(watch::Sender<WriteLogState>);
 
 impl WriteLog {
-    /// Creates a log that kills the controller after the write with this number, counted from 1.
+    /// Creates an empty log, and sets the write after which the controller is killed. `Some(1)` means the first write.
+    /// With `None`, the controller is never killed.
     pub(super) fn with_kill_after_write(write_number: Option<usize>) -> Self {
         Self(watch::Sender::new(WriteLogState { kill_after: write_number, ..WriteLogState::default() }))
     }
@@ -57,7 +60,7 @@ impl WriteLog {
         self.0.borrow().attempts.len()
     }
 
-    /// Returns the write after which the controller was killed, and its number.
+    /// Returns the last write before the controller was killed, as (1-based write number, request).
     pub(super) fn write_before_kill(&self) -> Option<(usize, Box<ApiRequest>)> {
         let record = self.0.borrow();
         let number = record.kill_after?;
@@ -116,8 +119,10 @@ impl Process {
         stream::poll_fn(poll).boxed()
     }
 
-    /// Records `call` as a write if it changed a compared object, and kills the controller if that is the write chosen
-    /// for the restart. Also records failed writes and requests that the cluster does not serve.
+    /// Logs a request of the controller if it is a write, a failed write, or unsupported by the simulator. Changes to
+    /// Events and Leases do not count as writes.
+    ///
+    /// Kills the controller once the number of successful writes reaches `kill_after`.
     pub(in crate::cluster) fn record_request(
         &self,
         call: &ApiRequest,

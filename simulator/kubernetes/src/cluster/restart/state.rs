@@ -1,6 +1,6 @@
-//! Captures a cluster's objects without the values that differ between any two runs, and compares such states.
+//! Takes snapshots of a cluster's objects and compares them. Values that vary between runs, such as UIDs, are masked.
 //!
-//! Invariants: objects whose names differ only in a generated suffix are still counted, so a duplicate is a difference.
+//! Invariants: masking generated name suffixes never merges objects. Two `web-*****` pods differ from one such pod.
 
 use std::{
     cmp::Reverse,
@@ -24,7 +24,8 @@ use crate::{
 /// Stands in for the random suffix of a `generateName` name, so that names compare equal across runs.
 const GENERATED_SUFFIX_PLACEHOLDER: &str = "*****";
 
-/// Replaces the random `generateName` suffix in the name of an object that no longer exists.
+/// Masks the random `generateName` suffix in the name of a deleted object. Live objects get a different mask, so that a
+/// dangling reference does not compare equal to a valid one.
 const DELETED_SUFFIX_PLACEHOLDER: &str = "#####";
 
 /// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
@@ -39,7 +40,7 @@ const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
     "volume.kubernetes.io/selected-node",
 ];
 
-/// Patterns for values that the cluster assigns, each with the placeholder that replaces it before states are compared.
+/// Pairs of (regex, placeholder) that mask values that vary between runs: UIDs, timestamps, IPs and token volume names.
 static ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     let patterns = [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
@@ -54,15 +55,17 @@ static ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| 
 /// A flattened object: maps the JSON pointer of each leaf field to its value as JSON text.
 type Fields = BTreeMap<String, String>;
 
-/// The compared objects, by `KIND NAMESPACE/NAME`. Several objects can share a key if their names were generated.
+/// A snapshot of all objects except Events and Leases, keyed by `KIND NAMESPACE/NAME`. Random `generateName` suffixes
+/// are masked, so several objects can share a key.
 pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
 
-/// Maps each object's UID to the test step that created it. UIDs differ between runs, so the step is compared instead.
+/// Maps each object's UID to the test step that created the object. Comparing these steps reveals an object that only
+/// one run deleted and recreated. The UIDs themselves cannot be compared, because they vary between runs.
 #[derive(Default)]
 pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
 
 impl ObjectCreationSteps {
-    /// Records `step_label`, such as "by the setup", as the creation step of each object that is new since the last call.
+    /// Tags each object created since the last call with `step_label`, such as "by the setup" or "after step 1".
     pub(super) fn record(&mut self, api: &ApiServer, step_label: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
             self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {step_label}>"));
@@ -136,7 +139,7 @@ impl ClusterState {
 }
 
 struct ObjectNormalizer<'a> {
-    /// The generated names, each with the replacement of its suffix.
+    /// Pairs of (name from `generateName`, placeholder for its random suffix), such as `("web-x7k2p", "*****")`.
     generated: &'a [(String, &'a str)],
     ages: &'a ObjectCreationSteps,
     object: &'a Value,
