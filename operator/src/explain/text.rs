@@ -7,7 +7,8 @@ use super::{Explanation, MemberSummary, TlsSummary};
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "cluster     {} ({})", self.cluster, self.phase)?;
-        writeln!(f, "spec        {} members of etcd {}", self.size, self.version)?;
+        let members = if self.size == 1 { "member" } else { "members" };
+        writeln!(f, "spec        {} {members} of etcd {}", self.size, self.version)?;
         if let Some(id) = &self.cluster_id {
             writeln!(f, "membership  read from etcd (cluster ID {id})")?;
         }

@@ -100,7 +100,7 @@ fn handle_get(path: &str, metrics: &Metrics) -> (StatusCode, &'static str, Strin
             }
         },
         _ => {
-            let body = "not found; available paths are /metrics, /healthz and /readyz\n";
+            let body = "not found. The available paths are /metrics, /healthz and /readyz\n";
             (StatusCode::NOT_FOUND, TEXT_CONTENT_TYPE, body.to_owned())
         }
     }

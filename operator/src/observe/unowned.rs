@@ -45,6 +45,20 @@ pub struct UnownedObject {
     pub owner: String,
 }
 
+/// How [`UnownedObject::owner`] ends if an earlier EtcdCluster orphaned the object.
+const ORPHANED_SUFFIX: &str = "which was deleted with `--cascade=orphan`";
+
+impl UnownedObject {
+    /// Returns the sentences to append to a message if an earlier EtcdCluster orphaned the object. Empty otherwise.
+    pub(crate) fn orphan_advice(&self) -> &'static str {
+        if !self.owner.ends_with(ORPHANED_SUFFIX) {
+            return "";
+        }
+        ". The earlier cluster's members may still be running unmanaged. To keep their data, set \
+         spec.bootstrap.join or spec.bootstrap.restore in an EtcdCluster with another name"
+    }
+}
+
 /// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
 const OTHER_OPERATOR_LABEL: &str = "etcd.etcd.io/cluster";
 
@@ -225,13 +239,9 @@ fn describe_if_unowned<K: Resource<DynamicType = ()>>(
     }
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
-        (None, Some(uid)) => format!(
-            "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running unmanaged. To keep their data, join them from an \
-             EtcdCluster with another name (spec.bootstrap.join). Alternatively, restore a \
-             snapshot (spec.bootstrap.restore)",
-            identity.name
-        ),
+        (None, Some(uid)) => {
+            format!("an earlier EtcdCluster {} with UID {uid}, {ORPHANED_SUFFIX}", identity.name)
+        }
         (None, None) => "an unknown owner".to_owned(),
     };
     Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })

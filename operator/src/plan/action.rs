@@ -239,7 +239,7 @@ impl fmt::Display for RestartReason {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
             Self::Fenced => {
-                "the member must stop because the annotation etcd.etcd.io/fenced lists it"
+                "the annotation etcd.etcd.io/fenced requires the member to stop"
             }
             Self::Released => "the annotation etcd.etcd.io/fenced no longer lists the member",
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
@@ -255,7 +255,7 @@ impl fmt::Display for RestartReason {
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
             }
-            Self::Locked => "the member must load a new CA, because the old CAs' private keys are lost",
+            Self::Locked => "the member must load a new CA now that the old CAs' private keys are lost",
             #[expect(deprecated)]
             Self::SecondCluster => {
                 "the member was removed, but its pod still serves a separate, \
@@ -267,10 +267,11 @@ impl fmt::Display for RestartReason {
 
 impl Action {
     /// Describes the action for users. Unlike `Display`, it refers to members by name instead of by ordinal.
+    /// It also introduces a reason with "because", so that the text can follow a colon.
     pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
         let name = |ordinal: u32| identity.member_name(ordinal);
         let mut text = String::new();
-        self.write_description(&mut text, &name).expect("writing to a String cannot fail");
+        self.write_description(&mut text, &name, ", because").expect("writing to a String cannot fail");
         text
     }
 
@@ -318,6 +319,7 @@ impl Action {
         &self,
         f: &mut dyn fmt::Write,
         member_name: &dyn Fn(u32) -> String,
+        before_reason: &str,
     ) -> fmt::Result {
         let member = self.ordinal().map(member_name).unwrap_or_default();
         match self {
@@ -346,14 +348,14 @@ impl Action {
                  it replaces"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
-                write!(f, "remove member {member} to replace it: {loss}")
+                write!(f, "remove member {member} to replace it{before_reason} {loss}")
             }
             Self::UpdatePeerUrl { secure, .. } => {
                 let how = if *secure { "TLS" } else { "plain HTTP" };
                 write!(f, "switch the peer URL of member {member} to {how}")
             }
             Self::RestartPod { why, .. } => {
-                write!(f, "restart the pod of member {member}: {why}")
+                write!(f, "restart the pod of member {member}{before_reason} {why}")
             }
             Self::UpdateImage { .. } => write!(
                 f,
@@ -382,6 +384,6 @@ impl Action {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write_description(f, &|ordinal: u32| ordinal.to_string())
+        self.write_description(f, &|ordinal: u32| ordinal.to_string(), ":")
     }
 }

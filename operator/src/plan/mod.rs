@@ -286,9 +286,7 @@ fn plan_known_membership(
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
     if external_members::have_externals_rebootstrapped(observed, members) {
-        let why = "the external members have less data than this operator's members and no longer \
-            list them as peers. The external members probably lost their volumes and bootstrapped \
-            again. Stop them, or point clients at this EtcdCluster";
+        let why = waiting::EXTERNALS_REBOOTSTRAPPED_MESSAGE;
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
     }

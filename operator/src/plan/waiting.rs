@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{QuorumError, QuorumLoss};
+use super::{QuorumError, QuorumLoss, recovery::advice::capitalize};
 use crate::{
     api::{
         FENCED_ANNOTATION,
@@ -24,6 +24,13 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// `legacy_messages::reported_restore_failure` looks for this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
+/// The `why` of [`Waiting::MembershipUnknown`] if the external members have formed a new cluster. It is the whole
+/// message, because a majority does respond in that case.
+pub(super) const EXTERNALS_REBOOTSTRAPPED_MESSAGE: &str = "the external members have less data than \
+    the managed members and no longer list them as peers, so the operator makes no changes. The \
+    external members probably lost their volumes and bootstrapped again. Stop them, or point \
+    clients at this EtcdCluster";
+
 /// The reason why the planner cannot make progress right now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -39,7 +46,7 @@ pub enum Waiting {
     QuorumLost { loss: QuorumLoss, advice: String },
     /// The cluster is being rebuilt from one surviving member.
     Recovering { member: String, trouble: Option<String> },
-    /// A learner's pod is starting.
+    /// A learner's pod is starting, or the leader may be unable to reach the learner.
     LearnerStarting { member: String, trouble: Option<String> },
     /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
@@ -222,20 +229,21 @@ impl Waiting {
                 fault_if(fault),
                 message!("the restore has not started yet, and the cluster is unchanged. Reason: {why}"),
             ),
+            Self::MembershipUnknown { why, .. } if why == EXTERNALS_REBOOTSTRAPPED_MESSAGE => {
+                ("MembershipUnknown", Fault, message!("{why}"))
+            }
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "no majority of members is responding: {why}{}. The operator makes no changes \
-                     until quorum returns{}",
-                    parenthesized_suffix(trouble),
-                    format_if_present(advice, |advice| format!(". Recovery advice: {advice}"))
+                    "the operator cannot confirm quorum ({why}). It makes no changes until quorum \
+                     returns{}{}",
+                    format_if_present(trouble, |trouble| format!(". {trouble}")),
+                    format_if_present(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
-                // Without a survivor, the advice continues the diagnosis before its instruction.
-                let separator = if loss.survivors.is_empty() { ". Recovery advice: " } else { ". What to do: " };
-                let text = message!("quorum will not return by itself. {loss}{separator}{advice}");
+                let text = message!("quorum will not return by itself. {loss}. {}", capitalize(advice));
                 ("QuorumLost", Fault, text)
             }
             Self::Recovering { member, trouble } => (
@@ -250,7 +258,10 @@ impl Waiting {
             Self::LearnerStarting { member, trouble } => (
                 "LearnerStarting",
                 Start,
-                message!("learner {member} has not started yet{}", parenthesized_suffix(trouble)),
+                message!(
+                    "learner {member} cannot be promoted yet. Reason: {}",
+                    trouble.as_deref().unwrap_or("the learner is not ready")
+                ),
             ),
             Self::LearnerBehind { member, entries } => {
                 let entries = round_to_leading_digit(*entries);
@@ -451,7 +462,7 @@ impl Waiting {
                     "the external members will be removed once a backup{} is complete{}. If the \
                      backup keeps failing and you cannot fix the cause, you can skip the backup: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
-                    parenthesized_suffix(trouble),
+                    format_if_present(trouble, |trouble| format!(". The backup reports \"{trouble}\"")),
                     if trouble.is_some() {
                         command
                     } else {
@@ -472,9 +483,9 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "cannot scale to 0: only {others} external voters would remain, and {ours} are needed. \
-                     To hand the cluster over, add external voters (or, if another EtcdCluster runs them, \
-                     follow the steps in its status). To stop the cluster instead, first \
+                    "cannot scale to 0: handing the cluster over needs {ours} external voters, but it has \
+                     only {others}. Add external voters. If another EtcdCluster runs them, \
+                     follow the steps in its status. To stop the cluster instead, first \
                      set spec.size back to {ours} and remove the external members"
                 ),
             ),
@@ -487,12 +498,13 @@ impl Waiting {
                      the recorded cluster, or create an EtcdCluster with another name to start over"
                 ),
             ),
-            Self::NotOurs(UnownedObject { kind, name, owner }) => (
+            Self::NotOurs(object @ UnownedObject { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
                     "a {kind} named {name} already exists and belongs to {owner}. The operator leaves \
-                     that object unchanged and creates nothing. Give this EtcdCluster another name"
+                     that object unchanged and creates nothing. Give this EtcdCluster another name{}",
+                    object.orphan_advice()
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -561,7 +573,7 @@ fn earlier_volumes_message(
 ) -> String {
     let all = claims.len();
     let fewer = format!(
-        " Before reusing them, set spec.size to {all}: with size {size}, the operator would delete the \
+        " Before reusing them, set spec.size to {all}. With size {size}, the operator would delete the \
          extra PVCs."
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };

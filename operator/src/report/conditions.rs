@@ -241,11 +241,10 @@ fn available_condition(
         };
         return new_condition(AVAILABLE, false, REASON_STOPPED, message);
     }
-    if external_members::has_external_voters(desired, observed)
-        && external_members::managed_voter_counts(desired, observed, gate).1 == 0
-    {
-        let message = "only the external members serve requests, because the managed members are \
-             not voters yet";
+    let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
+    if external_members::has_external_voters(desired, observed) && healthy == 0 {
+        let why = if voters == 0 { "no managed member is a voter" } else { "no managed voter is healthy" };
+        let message = format!("only the external members serve requests, because {why}");
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     // The membership is known because a majority has just confirmed a read.
@@ -302,7 +301,7 @@ fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest etcd patch release: freeing the space needs defragmentation, which \
+            "upgrade to the latest etcd patch release. Freeing the space needs defragmentation, which \
              the operator skips on the current version because it may lose data"
         }
         Defragmentation::Disabled => {
@@ -326,7 +325,8 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     let busy = |reason: &str, message: String| new_condition(PROGRESSING, true, reason, message);
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
-            busy(why.label(), format!("waiting to {}: {why}", action.describe(identity)))
+            let step = action.describe(identity);
+            busy(why.label(), format!("the next step is to {step}. This step must wait, because {why}"))
         }
         (ActionOutcome::Done(action), _) => {
             busy(action.event_reason(), action.describe_finished(identity))
@@ -343,12 +343,12 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 /// to resume.
 fn paused_condition(desired: &Desired, plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| next.describe(&desired.identity));
-    let next = next.map(|next| format!("the operator would {next}"));
-    let next = next.or_else(|| plan.waiting.as_ref().map(ToString::to_string));
+    let next = next.map(|next| format!(". Without the pause, the operator would {next}"));
+    let next = next.or_else(|| plan.waiting.as_ref().map(|it| format!(". Apart from the pause, {it}")));
     let message = format!(
         "the cluster is paused: the operator changes no members until you remove the annotation \
          {PAUSED_ANNOTATION}{}",
-        next.as_ref().map_or_else(String::new, |next| format!(". Without the pause, {next}"))
+        next.as_deref().unwrap_or_default()
     );
     new_condition(PROGRESSING, next.is_some(), "Paused", message)
 }
@@ -382,10 +382,11 @@ fn degraded_condition(
         return degraded_during_bootstrap(observed, plan, now);
     }
     let unhealthy = gate.unhealthy_voters().count();
+    let verb = if unhealthy == 1 { "is" } else { "are" };
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
     let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
     if unhealthy > 0 && only_unhealthy && is_in_startup_grace_period(observed, now) {
-        let message = format!("{unhealthy} of {} initial members are starting", gate.voter_count());
+        let message = format!("{unhealthy} of {} initial members {verb} starting", gate.voter_count());
         return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {
@@ -395,7 +396,7 @@ fn degraded_condition(
         return condition_from_waiting(DEGRADED, true, &waiting);
     }
     if unhealthy > 0 {
-        let message = format!("{unhealthy} of {} voters are unhealthy", gate.voter_count());
+        let message = format!("{unhealthy} of {} voters {verb} unhealthy", gate.voter_count());
         return new_condition(DEGRADED, true, "MemberUnhealthy", message);
     }
     if let Some(message) = no_space_message(desired, observed) {

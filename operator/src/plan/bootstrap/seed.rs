@@ -68,6 +68,9 @@ pub enum SeedDeletion {
 impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Create { cluster, .. } if cluster.members == 1 => {
+                f.write_str("create the PVC of the initial member, and the pod that initializes that volume")
+            }
             Self::Create { cluster, .. } => write!(
                 f,
                 "create the PVCs of {} initial members, and the pods that initialize those volumes",
@@ -80,7 +83,7 @@ impl fmt::Display for SeedStep {
             ),
             Self::Limit { members } => write!(
                 f,
-                "bootstrap with only {members} members, because \
+                "bootstrap with only {members} of the members, because \
                  the other volumes were not initialized in time"
             ),
             Self::Record { .. } => f.write_str(
@@ -88,7 +91,7 @@ impl fmt::Display for SeedStep {
                  the status",
             ),
             Self::Delete { pods, .. } => {
-                write!(f, "delete {} seed pods (the pods that initialize the volumes)", pods.len())
+                write!(f, "delete {} of the seed pods, which initialize the volumes", pods.len())
             }
         }
     }

@@ -80,15 +80,17 @@ pub(in crate::plan) fn deleted_claim_advice(
     ordinal: u32,
     now: Timestamp,
 ) -> Advice {
+    let member = desired.identity.member_name(ordinal);
     let revision = observed.revision_from_metrics(ordinal);
     let stored = backed_up_revision(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(latest_backup_restore_request(observed, now)) else {
-        let message = save_data_advice(desired, observed, ordinal);
+        let steps = capitalize(&save_data_advice(desired, observed, ordinal));
+        let message = format!("the operator cannot restart {member}. {steps}");
         return Advice { message, ..Advice::default() };
     };
     let message = format!(
-        "this member's PVC was deleted, so the member cannot be restarted. The backup store has \
+        "member {member} cannot be restarted, because its PVC was deleted. The backup store has \
          all of the member's writes, so restore revision {stored} with {}{}",
         restore.kubectl_command(&desired.identity),
         external_members_warning(&desired.identity, observed)
@@ -310,17 +312,19 @@ fn advice_without_survivor(
             }
         ),
         Some((_, steps)) if restore.is_none() => {
-            format!("no voter with data answers. There is a fallback: {steps}")
+            format!("no voter with data answers. {}", capitalize(&steps))
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back. If you cannot, {from_store}. There is \
-                 an alternative, whose data is no newer: {steps}"
+                "no voter with data answers. Bring one back. If you cannot, {from_store}. The \
+                 following alternative uses data that is no newer. {}",
+                capitalize(&steps)
             )
         }
         Some((_, steps)) => format!(
-            "no voter with data answers, which leaves two options. Option \
-             1: {steps}. Option 2: {from_store}"
+            "no voter with data answers, which leaves two options. The first is to use a learner's \
+             data. {}. The second option is to {from_store}",
+            capitalize(&steps)
         ),
     };
     Advice { message, approvals: restore.into_iter().collect() }

@@ -87,10 +87,7 @@ pub(in crate::plan) fn plan(
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
     let has_advice = may_act || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
-        Some(survivor) => {
-            let advice = deleted_claim_advice(desired, observed, survivor.ordinal, now);
-            Advice { message: format!("{}: {}", survivor.member, advice.message), ..advice }
-        }
+        Some(survivor) => deleted_claim_advice(desired, observed, survivor.ordinal, now),
         None => elsewhere.unwrap_or_else(|| {
             quorum_loss_advice(desired, observed, &loss, expected.filter(|_| may_act), now)
         }),

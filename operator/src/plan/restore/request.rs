@@ -123,7 +123,7 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("the restore was blocked for {minutes} minutes (last reason: {why})"));
+        return Some(format!("the restore was blocked for {minutes} minutes. Its last message was \"{why}\""));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
         format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())
