@@ -112,16 +112,15 @@ pub async fn approve_with_confirmation(
     let Some(offer) = offers.iter().find(|it| it.word == action) else {
         let listed = format_approvals(session, name, &offers);
         return fail_with_message(format!(
-            "EtcdCluster {name} has no pending approval {action}\n{listed}"
+            "EtcdCluster {name} has no pending approval named `{action}`\n{listed}"
         ));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nIf you approve {action}, EtcdCluster {name} in namespace {namespace} can lose \
-         writes"
+        "{details}\nEtcdCluster {name} in namespace {namespace} can lose writes as a result of {action}"
     );
     if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
-        let why = format!("{action} was not approved; confirm at the prompt, or pass --yes");
+        let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");
         return fail_with_message(why);
     }
     let now = || session.backend.clock.now().strftime("%FT%TZ").to_string();

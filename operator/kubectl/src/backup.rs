@@ -47,7 +47,7 @@ pub async fn backup(
     let created = backups.create(&PostParams::default(), &request).await;
     let created = created.map_err(map_kube_error("create an EtcdBackup"))?.name_any();
     let mut print = |text: &str| writeln!(out, "{text}").map_err(map_io_error("print"));
-    print(&format!("created EtcdBackup {created}; the backup continues even if you stop waiting"))?;
+    print(&format!("created EtcdBackup {created}. The backup continues even if you stop waiting"))?;
     let status = wait_for_backup(backups, &created, &mut print).await?;
     if status.phase == BackupPhase::Failed {
         let why = status.message.unwrap_or_default();

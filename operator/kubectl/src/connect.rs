@@ -49,7 +49,7 @@ pub struct ConnectOptions {
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the API server did not respond within {0:?}; check the connection, or raise --request-timeout"
+    "the API server did not respond within {0:?}. Check the connection, or raise --request-timeout"
 )]
 struct RequestTimedOut(Duration);
 

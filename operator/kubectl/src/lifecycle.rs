@@ -118,7 +118,7 @@ pub(crate) fn find_member<'a>(
     found.copied().ok_or_else(|| {
         let has = members.join(", ");
         PluginError::Refused(format!(
-            "EtcdCluster {cluster} has no member {member}; its members are {has}"
+            "EtcdCluster {cluster} has no member {member}. Its members are {has}"
         ))
     })
 }

@@ -95,8 +95,8 @@ fn cluster_health_and_table_row(
     if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_healthy) {
         (is_healthy, reason) = (false, "StatusOutdated".to_owned());
         message = format!(
-            "only {seen} pods are ready, but the status reports {} healthy members; check that \
-             the operator is running",
+            "the number of ready pods ({seen}) is lower than the number of healthy members in \
+             the status ({}). Check that the operator is running",
             status.ready_replicas
         );
     }

@@ -28,7 +28,7 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
             runbook_sections().flat_map(parse_reason_and_alert_names).collect();
         all.sort_unstable();
         let all = all.join(", ");
-        let why = format!("there is no manual entry for {name}; available entries: {all}");
+        let why = format!("there is no manual entry for {name}. Available entries: {all}");
         PluginError::Refused(why)
     })
 }

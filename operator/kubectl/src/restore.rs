@@ -121,8 +121,13 @@ fn check_and_describe_point_in_time(
         revision_or_time.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
-        let why = "point-in-time recovery needs spec.backup.continuous, which is not set. Restore \
-             an EtcdBackup or @latest instead";
+        let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {
+            "spec.backup.continuous is set, but the EtcdCluster's status does not show a continuous \
+             backup yet. Try again later, or restore an EtcdBackup or @latest instead"
+        } else {
+            "point-in-time recovery needs spec.backup.continuous, which is not set. Restore an \
+             EtcdBackup or @latest instead"
+        };
         return fail_with_message(why);
     }
     require_decryption_key_ref(cluster)?;

@@ -75,8 +75,8 @@ pub async fn run_shell(
         ));
     }
     let what = match program.as_str() {
-        "etcdctl" => "run etcdctl (if it is not installed, download it from \
-             https://github.com/etcd-io/etcd/releases)"
+        "etcdctl" => "run etcdctl. If it is not installed, download it from \
+         https://github.com/etcd-io/etcd/releases and try again. The error was"
             .to_owned(),
         other => format!("run {other}"),
     };

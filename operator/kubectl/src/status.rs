@@ -124,10 +124,10 @@ fn format_conditions(
     }
     for it in problems {
         let since = format_age(now.duration_since(it.last_transition_time.0));
-        let _ = writeln!(text, "{} ({} is {} for {since})", it.reason, it.type_, it.status);
+        let _ = writeln!(text, "{} (condition {} has been {} for {since})", it.reason, it.type_, it.status);
         let _ = writeln!(text, "  {}", it.message);
         if manual::has_section(&it.reason) {
-            let _ = writeln!(text, "  more: kubectl etcd manual {}", it.reason);
+            let _ = writeln!(text, "  For details, run: kubectl etcd manual {}", it.reason);
         }
         text.push('\n');
     }

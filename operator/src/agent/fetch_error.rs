@@ -142,7 +142,7 @@ impl FetchError {
 fn describe_available_backups(names: &[String]) -> String {
     match names {
         [] => ", and the cluster has no other backups".to_owned(),
-        names => format!("; available backups: {}", names.join(", ")),
+        names => format!(". Available backups: {}", names.join(", ")),
     }
 }
 

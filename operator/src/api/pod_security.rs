@@ -182,7 +182,7 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut RejectF
         let fields = volume.as_object().into_iter().flatten();
         let mut types = fields.filter(|(name, value)| *name != "name" && !value.is_null());
         if let Some((kind, _)) = types.find(|it| !ALLOWED_VOLUME_TYPES.contains(&it.0.as_str())) {
-            let advice = format!("use one of these volume types: {}", ALLOWED_VOLUME_TYPES.join(", "));
+            let advice = format!("use one of the volume types {}", ALLOWED_VOLUME_TYPES.join(", "));
             reject(&path, &format!("has the type {kind}"), &advice);
         }
     }

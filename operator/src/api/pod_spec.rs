@@ -85,7 +85,7 @@ impl PodTemplate {
             errors.extend(other.map(|field| {
                 format!(
                     "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container, \
-                     which accepts only these fields: {}. For other settings, use spec.image, spec.resources or \
+                     which accepts only the fields {}. For other settings, use spec.image, spec.resources or \
                      spec.options",
                     ALLOWED_CONTAINER_FIELDS.join(", ")
                 )
@@ -102,7 +102,7 @@ impl PodTemplate {
             if let Some(path) = paths.find(|path| is_under_reserved_mount_path(path)) {
                 errors.push(format!(
                     "{prefix}.containers: the etcd container's mountPath {path} overlaps a volume that \
-                     the operator mounts: choose another path"
+                     the operator mounts. Choose another path"
                 ));
             }
         }

@@ -96,6 +96,9 @@ const CRON_FIELDS: [(&str, &str); 5] = [
 /// Returns advice on how to fix the invalid cron expression `text`. Unlike the cron parser's errors, the advice says
 /// which of the five fields is wrong.
 pub(crate) fn describe_cron_error(text: &str) -> String {
+    if text.chars().count() > MAX_SCHEDULE_CHARS {
+        return format!("shorten it to at most {MAX_SCHEDULE_CHARS} characters");
+    }
     let written: Vec<&str> = text.split_whitespace().collect();
     if written.len() == CRON_FIELDS.len() {
         for (at, (name, range)) in CRON_FIELDS.into_iter().enumerate() {
@@ -122,12 +125,14 @@ mod tests {
 
     #[test]
     fn cron_error_names_the_invalid_field() {
+        let too_long = format!("{}0 * * * *", "0,".repeat(MAX_SCHEDULE_CHARS));
         for (text, expected) in [
             ("61 * * * *", "minute field \"61\" (allowed: 0-59)"),
             ("0 25 * * MON", "hour field \"25\""),
             ("0 2 * * someday", "day of week field"),
             ("0 0 3 * * *", "write five fields"),
             ("", "write five fields"),
+            (too_long.as_str(), "at most 255 characters"),
         ] {
             let message = describe_cron_error(text);
             assert!(message.contains(expected), "{text}: {message}");

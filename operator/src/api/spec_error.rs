@@ -1,13 +1,13 @@
 //! Defines [`SpecError`], a validation error in a custom resource's spec.
 //!
 //! Invariants: a list of errors has a bounded size, however large the spec is. Errors beyond the limit are summarized
-//! as "and N more errors". The summary still records whether any of them affects backups or the pod template.
+//! as "N more errors". The summary still records whether any of them affects backups or the pod template.
 
 use std::borrow::Borrow;
 
 use crate::error::abbreviate;
 
-/// The maximum number of spec errors shown to the user. The rest are summarized as "and N more errors".
+/// The maximum number of spec errors shown to the user. The rest are summarized as "N more errors".
 const MAX_LISTED_ERRORS: usize = 5;
 const MAX_MESSAGE_CHARS: usize = 600;
 
@@ -15,7 +15,7 @@ const MAX_MESSAGE_CHARS: usize = 600;
 pub(crate) struct SpecError {
     /// The user-facing message, which also names the field.
     pub(crate) message: String,
-    /// 1 for an ordinary error, or N for the summary entry "and N more errors".
+    /// 1 for an ordinary error, or N for the summary entry "N more errors".
     count: usize,
     affects_backups: bool,
     affects_pod_template: bool,
@@ -46,7 +46,7 @@ impl SpecError {
         Self::bounded_list(messages.into_iter().map(|message| Self::new(path, &message)))
     }
 
-    /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "and N more errors".
+    /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "N more errors".
     pub(crate) fn bounded_list(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut list = Vec::new();
         errors.into_iter().for_each(|error| error.add_to(&mut list));
@@ -54,7 +54,7 @@ impl SpecError {
     }
 
     /// Appends this error to `list`. Errors beyond `MAX_LISTED_ERRORS` are only counted, in a final entry that reads
-    /// "and N more errors".
+    /// "N more errors are not shown".
     pub(crate) fn add_to(mut self, list: &mut Vec<Self>) {
         if list.len() >= MAX_LISTED_ERRORS {
             for other in list.drain(MAX_LISTED_ERRORS..) {
@@ -62,13 +62,25 @@ impl SpecError {
                 self.affects_backups |= other.affects_backups;
                 self.affects_pod_template |= other.affects_pod_template;
             }
-            let noun = if self.count == 1 { "error" } else { "errors" };
-            self.message = format!("and {} more {noun}", self.count);
+            let errors_are = if self.count == 1 { "error is" } else { "errors are" };
+            self.message = format!("{} more {errors_are} not shown", self.count);
         }
         list.push(self);
     }
 
-    /// Returns the number of errors in `list`, including those summarized as "and N more errors".
+    /// Joins error messages into one text, in which each error starts a new sentence.
+    pub(crate) fn join(errors: &[impl Borrow<str>]) -> String {
+        let mut text = String::new();
+        for error in errors {
+            if !text.is_empty() {
+                text.push_str(if text.ends_with(['?', '.']) { " " } else { ". " });
+            }
+            text.push_str(Borrow::<str>::borrow(error));
+        }
+        text
+    }
+
+    /// Returns the number of errors in `list`, including those summarized as "N more errors".
     pub(super) fn total(list: &[Self]) -> usize {
         list.iter().map(|it| it.count).sum()
     }
@@ -85,7 +97,7 @@ impl SpecError {
     }
 }
 
-/// Borrows the error's message, so that `errors.join("; ")` works on a slice of errors.
+/// Borrows the error's message, so that a slice of errors can be joined like a slice of strings.
 impl Borrow<str> for SpecError {
     fn borrow(&self) -> &str {
         &self.message
@@ -117,7 +129,7 @@ mod tests {
 
     #[test]
     fn only_the_first_errors_are_listed_but_all_take_effect() {
-        for (unknown_fields, summary) in [(5, "and 1 more error"), (9000, "and 8996 more errors")] {
+        for (unknown_fields, summary) in [(5, "1 more error is not shown"), (9000, "8996 more errors are not shown")] {
             let mut spec: Value = (0..unknown_fields).map(|at| (format!("a{at}"), 1)).collect();
             spec["backupPolicy"] = json!({});
             let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
@@ -131,7 +143,7 @@ mod tests {
         let flags: Value = (0..8).map(|at| (format!("unknown-{at}"), "1")).collect();
         let spec = json!({"options": {"flags": flags}, "podTemplate": {"spec": {"hostname": "a"}}});
         let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;
-        assert_eq!((errors.len(), errors[5].message.as_str()), (6, "and 4 more errors"));
+        assert_eq!((errors.len(), errors[5].message.as_str()), (6, "4 more errors are not shown"));
         assert!(errors[5].affects_pod_template());
     }
 

@@ -99,7 +99,7 @@ impl TenantPolicy {
                 reject,
             );
         }
-        if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
+        if errors.is_empty() { Ok(()) } else { Err(SpecError::join(&errors)) }
     }
 
     /// Whether the policy limits which hosts `spec.bootstrap.join` may name. If so, each host must be in the cluster's

@@ -29,7 +29,8 @@ pub(super) fn continuous_backup_condition(
     backups: &BackupsView,
     now: Timestamp,
 ) -> Option<(bool, &'static str, String)> {
-    let keep = &backups.options.continuous.as_ref()?.keep;
+    let options = backups.options.continuous.as_ref()?;
+    let (interval, keep) = (&options.interval, &options.keep);
     let (log, archiver) = (&backups.log, backups.log.follower.as_ref());
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
     if let Some((_, why)) = failing.filter(|_| archiver.is_none()) {
@@ -46,7 +47,7 @@ pub(super) fn continuous_backup_condition(
             it.why.as_deref().unwrap_or("the log archiver pod has not reported a cause")
         });
         let message = format!(
-            "writes have not been archived since {since}: {why}{}",
+            "writes have not been archived since {since}. Reason: {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
@@ -55,7 +56,7 @@ pub(super) fn continuous_backup_condition(
     archiver?;
     let since = continuous_backup_status(backups)?.since?.0;
     let message = format!(
-        "every write is archived within seconds. Point-in-time recovery can restore the cluster \
+        "new writes are archived every {interval}. Point-in-time recovery can restore the cluster \
          to any time since {since}. The retention period is {keep}"
     );
     Some((true, "Continuous", message))

@@ -47,10 +47,14 @@ pub enum EtcdCallError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
-    #[error("timed out after {0:?}, so etcd may or may not have applied the request")]
+    #[error("etcd had no stable leader or did not finish within {0:?}, so the outcome of the \
+     request is unknown")]
     Undecided(Duration),
-    #[error("member cannot be reached")]
+    #[error("the member cannot be reached")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// etcd's response exceeds one of the operator's own size limits. The string says which.
+    #[error("{0}")]
+    ResponseTooLarge(String),
     /// Any other error that etcd returned.
     #[error("etcd answered {code:?}: {message}")]
     Refused { code: Code, message: String },
@@ -73,7 +77,7 @@ impl EtcdCallError {
             Self::WantsLogin => "LoginRequired",
             Self::Undecided(_) => "OutcomeUnknown",
             Self::Unreachable(_) => "Unreachable",
-            Self::Refused { .. } => "Refused",
+            Self::ResponseTooLarge(_) | Self::Refused { .. } => "Refused",
         }
     }
 

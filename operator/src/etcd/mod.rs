@@ -413,7 +413,7 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
         "the member list exceeds the operator's limits (at most {MAX_LISTED_MEMBERS} members, and \
          at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_TEXT_BYTES} bytes per member)"
     );
-    Err(EtcdCallError::Refused { code: tonic::Code::OutOfRange, message })
+    Err(EtcdCallError::ResponseTooLarge(message))
 }
 
 #[cfg(test)]

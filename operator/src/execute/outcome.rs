@@ -34,7 +34,7 @@ pub enum DeferReason {
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
     /// No voter is reachable.
-    #[error("the operator cannot send the request to any member: {0}")]
+    #[error("the operator cannot send the request to any member. Reason: {0}")]
     NobodyToAsk(String),
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(

@@ -35,13 +35,13 @@ pub enum ExplainFailed {
     #[error("failed to read {what}")]
     Kubernetes { what: String, source: kube::Error },
     /// The spec is invalid, so the operator does not plan for this cluster.
-    #[error("the operator does not reconcile this cluster: {0}")]
+    #[error("the operator does not reconcile this cluster. Reason: {0}")]
     Invalid(#[from] InvalidSpec),
     /// Observing the cluster failed for another reason.
     #[error(transparent)]
     Look(ReconcileFailed),
     /// Another operator manages the cluster.
-    #[error("the operator does not reconcile this cluster: {0}")]
+    #[error("the operator does not reconcile this cluster. Reason: {0}")]
     OtherOperator(String),
 }
 
@@ -376,8 +376,10 @@ fn skipped_check_notes(
 /// Formats the status that the operator last wrote, for use when no member is reachable.
 fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
     let mut notes = vec![format!(
-        "last status written by the operator: phase {:?}, {} healthy voters",
-        status.phase, status.ready_replicas
+        "last status written by the operator: phase {:?}, {} healthy {}",
+        status.phase,
+        status.ready_replicas,
+        if status.ready_replicas == 1 { "voter" } else { "voters" }
     )];
     notes.extend(status.conditions.iter().map(|it| {
         format!(

@@ -71,7 +71,7 @@ impl ExternalCertificate {
         CertifiedKey::from_der(chain.clone(), key, &provider).map_err(invalid)?;
         let roots = Arc::new(build_root_store(&self.authorities)?);
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
-        let verifier = verifier.map_err(|error| TlsError::Unsound(error.to_string()))?;
+        let verifier = verifier.map_err(|error| TlsError::Unsound(format!("the TLS setup failed ({error})")))?;
         let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(TlsError::NotACertificate("tls.crt"));
         };
@@ -135,7 +135,7 @@ fn describe_verification_error(
         return (*why).to_owned();
     }
     let plain = message.strip_prefix("invalid peer certificate: ");
-    plain.unwrap_or(&message).to_owned()
+    format!("it failed verification ({})", plain.unwrap_or(&message))
 }
 
 pub(super) fn first_name_covered_by_cert(

@@ -51,8 +51,8 @@ impl TlsClient {
         client_cert: Option<&CertKeyPair>,
         name: &str,
     ) -> Result<Self, TlsError> {
-        let name = ServerName::try_from(name.to_owned());
-        let name = name.map_err(|error| TlsError::Name(error.to_string()))?;
+        let parsed = ServerName::try_from(name.to_owned());
+        let name = parsed.map_err(|_| TlsError::Name(name.to_owned()))?;
         Self::from_server_name(authorities, client_cert, name, &[&TLS13])
     }
 
@@ -102,7 +102,7 @@ impl TlsClient {
         name: ServerName<'static>,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, TlsError> {
-        let invalid = |error: rustls::Error| TlsError::Unsound(error.to_string());
+        let invalid = |error: rustls::Error| TlsError::Unsound(format!("the TLS setup failed ({error})"));
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(versions)
             .map_err(invalid)?

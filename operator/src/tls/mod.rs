@@ -63,7 +63,7 @@ pub enum TlsError {
     #[error("{0} is not a PEM-encoded private key")]
     NotAKey(&'static str),
     /// The certificate does not match its key, or fails verification.
-    #[error("the certificate cannot be used: {0}")]
+    #[error("the certificate cannot be used because {0}")]
     Unsound(String),
     #[error("{0:?} is not a valid DNS name, so it cannot be used for TLS")]
     Name(String),

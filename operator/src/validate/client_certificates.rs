@@ -42,10 +42,14 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             if names.is_empty() {
                 return;
             }
+            let (noun, verb) = match names.len() {
+                1 => ("EtcdUser", "authenticates"),
+                _ => ("EtcdUsers", "authenticate"),
+            };
             let names = names.join(", ");
             format!(
-                "EtcdUser {names} authenticates by certificate only, so client certificates stay \
-                 required. To make them optional in spec.tls, first delete the EtcdUser"
+                "{noun} {names} {verb} by certificate only, so client certificates stay \
+                 required. To make them optional in spec.tls, first delete the {noun}"
             )
         }
     };

@@ -113,7 +113,7 @@ pub(super) fn check_newer_validation_rules(
     let known: BTreeSet<String> = known.into_iter().map(|it| it.message).collect();
     found.retain(|it| !known.contains(&it.message));
     let found = SpecError::bounded_list(found);
-    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(found.join("; "))) }
+    if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(SpecError::join(&found))) }
 }
 
 /// Returns all violations of the validation rules that were added in later operator releases.
@@ -394,7 +394,7 @@ mod tests {
         let mut new = cluster(1, json!({"podTemplate": template}));
         new.status = None;
         let message = check_newer_validation_rules(&new, None).unwrap_err().to_string();
-        assert!(message.len() < 2000 && message.ends_with("and 996 more errors"), "{message}");
+        assert!(message.len() < 2000 && message.ends_with("996 more errors are not shown"), "{message}");
     }
 
     #[test]

@@ -27,6 +27,7 @@ use rustls::pki_types::ServerName;
 pub use crate::compat::validate::*;
 use crate::{
     api::{
+        SpecError,
         EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
         TlsMode, TlsOptions,
         version::{
@@ -89,7 +90,7 @@ pub enum InvalidSpec {
     #[error("spec.tls.dnsNames has {name:?}, which is neither a DNS name nor an IP address")]
     DnsName { name: String },
     /// The cluster cannot bootstrap because its certificates are unusable.
-    #[error("spec.tls: {0}")]
+    #[error("the cluster has no usable TLS certificates. Reason: {0}")]
     Certificates(String),
     /// The cluster cannot bootstrap until an external issuer signs its certificate.
     #[error("{0}")]
@@ -121,7 +122,7 @@ pub fn validate(cluster: &EtcdCluster, domain: &str) -> Result<Desired, InvalidS
 /// Validates the fields that do not depend on the status, and returns the parsed `spec.version`.
 fn validate_fields(spec: &EtcdClusterSpec) -> Result<EtcdVersion, InvalidSpec> {
     if !spec.refused.is_empty() {
-        return Err(InvalidSpec::Fields(spec.refused.join("; ")));
+        return Err(InvalidSpec::Fields(SpecError::join(&spec.refused)));
     }
     if spec.size > MAX_CLUSTER_SIZE {
         return Err(InvalidSpec::Size { size: spec.size });

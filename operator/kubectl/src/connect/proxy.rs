@@ -6,7 +6,8 @@ use std::net::IpAddr;
 /// A proxy URL that the Kubernetes client cannot use. The message omits the URL, which may contain a password.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the proxy URL is invalid: check HTTPS_PROXY, HTTP_PROXY and the kubeconfig's proxy-url. Start the URL with http://, https:// or socks5://, and percent-encode any password"
+    "the proxy URL is invalid. Check HTTPS_PROXY, HTTP_PROXY and the kubeconfig's proxy-url. \
+     Start the URL with http://, https:// or socks5://, and percent-encode any password"
 )]
 pub(super) struct InvalidProxy;
 

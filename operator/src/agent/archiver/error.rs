@@ -45,9 +45,9 @@ pub enum ArchiverError {
         why: ConnectionError,
     },
     /// No member has responded since the archiver started.
-    #[error("the log archiver failed to reach the cluster")]
+    #[error("the log archiver failed to reach the cluster. Last error")]
     Unreached(#[source] ConnectionError),
-    #[error("writes since {until:.0} are not backed up: failed to store {file}")]
+    #[error("writes since {until:.0} are not backed up, because the archiver failed to store {file}")]
     NotStored {
         /// The time up to which all writes are safely in the backup store.
         until: Timestamp,
@@ -78,7 +78,7 @@ impl ArchiverError {
 /// An error that ends one connection to a member. Reconnecting may help.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
-    #[error("the connection to the member was lost")]
+    #[error("a request to the member failed")]
     Connection(#[from] etcd_client::Error),
     /// The linearizable read failed, because the member has no leader or rejected the request.
     #[error("the member cannot serve a linearizable read")]

@@ -35,14 +35,14 @@ pub enum UnpackError {
     Cut,
     /// The file unpacks to more than this many bytes.
     #[error(
-        "the decompressed file is larger than the limit of {} MiB: raise \
+        "the decompressed file is larger than the limit of {} MiB. Raise \
          spec.options.quotaBackendBytes, or upload the extracted snapshot", .0 >> 20
     )]
     TooLarge(u64),
     /// The zip archive does not contain exactly one file. Holds the actual number of files.
-    #[error("the zip archive has {0} files instead of one: upload the extracted snapshot")]
+    #[error("the zip archive has {0} files instead of one. Upload the extracted snapshot")]
     NotOneFile(usize),
-    #[error("the zip archive cannot be read ({0}): upload the extracted snapshot")]
+    #[error("the zip archive cannot be read ({0}). Upload the extracted snapshot")]
     Unsupported(async_zip::error::ZipError),
 }
 

@@ -197,7 +197,7 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
         return Some(
-            "enable-lease-checkpoint-persist needs enable-lease-checkpoint: set both flags \
+            "enable-lease-checkpoint-persist needs enable-lease-checkpoint. Set both flags \
              to true"
                 .to_owned(),
         );
@@ -205,22 +205,22 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
     let rate = value("distributed-tracing-sampling-rate").and_then(|it| it.parse::<u64>().ok());
     if is_on("enable-distributed-tracing") && rate.is_some_and(|it| it > MAX_SAMPLING_RATE) {
         return Some(format!(
-            "distributed-tracing-sampling-rate is too high: set it to at most {MAX_SAMPLING_RATE} \
-             (the unit is samples per million spans)"
+            "distributed-tracing-sampling-rate is too high. Set it to at most \
+             {MAX_SAMPLING_RATE} samples per million spans"
         ));
     }
     if (value("tls-min-version"), value("tls-max-version")) == (Some("TLS1.3"), Some("TLS1.2")) {
-        return Some("tls-min-version is above tls-max-version: change one of them".to_owned());
+        return Some("tls-min-version is above tls-max-version. Change one of them".to_owned());
     }
     let suites = value("cipher-suites")?;
     if value("tls-min-version") == Some("TLS1.3") {
-        let why = "cipher-suites cannot be set when tls-min-version is TLS1.3: remove one of them";
+        let why = "cipher-suites cannot be set when tls-min-version is TLS1.3. Remove one of them";
         return Some(why.to_owned());
     }
     let has_http2_suite = suites.contains("AES_128_GCM_SHA256");
     (!has_http2_suite).then(|| {
         let suite = cipher_suites::HTTP2_ECDSA_SUITE;
-        format!("cipher-suites lacks the cipher suite that HTTP/2 requires: add {suite}")
+        format!("cipher-suites lacks the cipher suite that HTTP/2 requires. Add {suite}")
     })
 }
 

@@ -60,7 +60,7 @@ fn resolve_store<'a>(
     let mut refused = cluster.spec.refused.iter();
     if let Some(why) = refused.find(|it| it.affects_backups()).map(|it| &it.message) {
         // Invalid fields were dropped, so the remaining ones may point to another location.
-        return Err(format!("EtcdCluster {name} has invalid backup settings: {why}"));
+        return Err(format!("EtcdCluster {name} has invalid backup settings. {why}"));
     }
     let of_cluster = cluster.spec.backup.as_ref().map(|it| &it.store);
     of_cluster.ok_or_else(|| {

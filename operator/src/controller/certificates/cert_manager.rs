@@ -86,8 +86,8 @@ impl CertificateReconciler<'_> {
         let certificate = match self.ensure_certificate_resource(issuer).await {
             Ok(certificate) => certificate,
             Err(CertificateError::Retry(kube::Error::Api(answer))) if answer.code == 404 => {
-                let why = "spec.tls.issuerRef is set, but cert-manager is not installed: install \
-                    cert-manager, or remove issuerRef";
+                let why = "spec.tls.issuerRef is set, but cert-manager is not installed. Install \
+                 cert-manager, or remove issuerRef";
                 return Ok(IssuanceResult::from_error(why.to_owned()));
             }
             // Members keep their current certificate.

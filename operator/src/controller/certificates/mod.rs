@@ -549,7 +549,7 @@ impl CertificateReconciler<'_> {
         let own = render::read_external_certificate(secret);
         let own = own.ok_or_else(|| format!("Secret {name} must contain tls.crt and tls.key"))?;
         let checked = own.validate_for_names(&self.client_facing_dns_names(), self.now());
-        checked.map_err(|why| format!("Secret {name}: {}", error_chain_to_string(&why)))?;
+        checked.map_err(|why| format!("in Secret {name}, {}", error_chain_to_string(&why)))?;
         Ok(own)
     }
 }

@@ -59,7 +59,7 @@ impl CertificateReconciler<'_> {
             return Err(CertificateError::Changed(format!("{kind} {name}")));
         }
         Err(CertificateError::Refused(format!(
-            "{kind} {name} already exists and is not owned by the operator: rename or delete it"
+            "{kind} {name} already exists and is not owned by the operator. Rename or delete it"
         )))
     }
 

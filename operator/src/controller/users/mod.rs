@@ -19,6 +19,7 @@ use tracing::{debug, info, warn};
 use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
 use crate::{
     api::{
+        SpecError,
         EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, TlsMode,
         version::EtcdVersion,
     },
@@ -165,7 +166,7 @@ impl ReconcileRound<'_> {
             );
             UserCondition::not_ready("NameTaken", why)
         } else if !user.spec.refused.is_empty() {
-            UserCondition::not_ready("InvalidSpec", user.spec.refused.join("; "))
+            UserCondition::not_ready("InvalidSpec", SpecError::join(&user.spec.refused))
         } else if let Some(why) = self.certificates.users_without.get(&name) {
             UserCondition::not_ready("NoCertificate", why.clone())
         } else {
@@ -196,25 +197,10 @@ impl ReconcileRound<'_> {
             Ok(found) => found,
             Err(failed) => return Ok(Err(error_chain_to_string(&failed))),
         };
-        // A user whose spec is invalid keeps its current permissions.
-        for name in users.iter().filter(|it| !it.spec.refused.is_empty()).map(|it| it.name_any()) {
-            match found.roles.get(&name) {
-                Some(has) => drop(target.insert(name, has.clone())),
-                None => drop(target.remove(&name)),
-            }
-        }
-        if !found.enabled && !target.is_empty() && !all_require_certs {
-            let why = "the operator is still restarting the members so that they require client \
-                certificates";
-            self.write_user_statuses(users, &UserCondition::not_ready("MembersRestarting", why))
-                .await?;
-            return Ok(Ok(UserSyncOutcome::Unsettled));
-        }
-        if !found.enabled && !target.is_empty() && !observed.others.urls.is_empty() {
-            let why = "cannot enable etcd authentication while the cluster has external members \
-                (those not run by this operator). Clients of those members have no certificates \
-                and would be locked out";
-            self.write_user_statuses(users, &UserCondition::not_ready("OtherMembers", why)).await?;
+        keep_permissions_of_invalid_users(users, &found, &mut target);
+        let must_enable_auth = !found.enabled && !target.is_empty();
+        if must_enable_auth && let Some(blocked) = auth_blocker(observed, all_require_certs) {
+            self.write_user_statuses(users, &blocked).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
         let mut next = diff::plan_auth_changes(&target, &found);
@@ -296,6 +282,33 @@ impl ReconcileRound<'_> {
         }
         Ok(())
     }
+}
+
+/// Changes `target` so that each user whose spec is invalid keeps its current permissions.
+fn keep_permissions_of_invalid_users(
+    users: &[Arc<EtcdUser>],
+    current: &AuthState,
+    target: &mut BTreeMap<String, Permissions>,
+) {
+    for name in users.iter().filter(|it| !it.spec.refused.is_empty()).map(|it| it.name_any()) {
+        match current.roles.get(&name) {
+            Some(has) => drop(target.insert(name, has.clone())),
+            None => drop(target.remove(&name)),
+        }
+    }
+}
+
+/// Returns the condition to report on the EtcdUsers if etcd authentication cannot be enabled yet.
+fn auth_blocker(observed: &Observed, all_require_certs: bool) -> Option<UserCondition> {
+    if !all_require_certs {
+        let why = "the operator is still restarting the members so that they require client \
+            certificates";
+        return Some(UserCondition::not_ready("MembersRestarting", why));
+    }
+    let why = "cannot enable etcd authentication while the cluster has external members (those \
+        not run by this operator). Clients of those members have no certificates and would be \
+        locked out";
+    (!observed.others.urls.is_empty()).then(|| UserCondition::not_ready("OtherMembers", why))
 }
 
 fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
@@ -412,7 +425,7 @@ pub(super) async fn report_orphaned_users(
             let why = format!("there is no EtcdCluster {cluster} in the namespace");
             UserCondition::not_ready("ClusterNotFound", why)
         } else {
-            UserCondition::not_ready("InvalidSpec", user.spec.refused.join("; "))
+            UserCondition::not_ready("InvalidSpec", SpecError::join(&user.spec.refused))
         };
         write_user_status(context, &user, &condition).await?;
     }

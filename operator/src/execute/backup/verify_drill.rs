@@ -77,7 +77,7 @@ impl Executor<'_> {
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
                 "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
-                 because the expected hash is unknown: EtcdBackup {backup} was deleted or has no hash"
+                 because the expected hash is unknown. EtcdBackup {backup} was deleted or has no hash"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -91,15 +91,15 @@ impl Executor<'_> {
             }
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
-                    "{DRILL_PASSED_MESSAGE}. However, verifying the restored keys timed out after \
-                     {after:?}"
+                    "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
+                     because etcd had no stable leader or did not hash them within {after:?}"
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }
             Err(refused @ EtcdCallError::Refused { code: Code::OutOfRange, .. }) => {
                 return Ok(DrillHashComparison::Differs(format!(
                     "backup {backup} does not contain revision {revision}, at which it was \
-                     taken ({refused})"
+                     taken. When asked for that revision, {refused}"
                 )));
             }
             Err(failed) => return Err(error_chain_to_string(&failed)),

@@ -176,7 +176,7 @@ async fn execute_runs(
         left -= 1;
         let summary = summarize_run(&scored);
         eprintln!(
-            "{left:>4} runs left. Result of operator {} in scenario {}: {summary}",
+            "runs left: {left}. Result of operator {} in scenario {}: {summary}",
             card.operator, scored.story
         );
         card.runs.push(scored);
@@ -225,8 +225,7 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> 
         last => format!("seeds 1 to {last}"),
     };
     let unfinished =
-        if runs_left == 0 { String::new() } else { format!(". The results are incomplete: {runs_left} runs \
-            remaining") };
+        if runs_left == 0 { String::new() } else { format!(". The results are incomplete (runs left: {runs_left})") };
     format!(
         "tested with scenarios version {} on a simulated cluster (--world serve), {seeds}{unfinished}",
         *cli::BUILD_VERSION

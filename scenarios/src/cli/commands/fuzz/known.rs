@@ -37,13 +37,13 @@ impl Campaign<'_> {
             // Only a definite failure may suppress other runs with the same cause.
             let verdict = result.attempt.verdict();
             if Verdict::FAILED.contains(&verdict) {
-                eprintln!("{file}: fails as expected: {note}");
+                eprintln!("{file} fails as expected: {note}");
                 let cause = result.attempt.cause;
                 self.add_known_cause(KnownFailureCause { cause, file, note, seeds: vec![] });
                 continue;
             }
             eprintln!(
-                "{file}: marked `known to fail`, but its run ended with the verdict `{verdict}`. The \
+                "{file} is marked `known to fail`, but its run ended with the verdict `{verdict}`. The \
                  fuzzer therefore does not treat this scenario as a known bug"
             );
             // Every shard reruns every file, but only one shard reports each result.

@@ -92,9 +92,10 @@ impl Campaign<'_> {
         let arguments = campaign_worker_args(self.options);
         let mut on_progress = |tried: u32, smallest: &Scenario| {
             let left = fault_count(smallest);
+            let faults = if left == 1 { "fault" } else { "faults" };
             let line = format!(
-                "seed {seed}: {tried} smaller scenarios tried. The smallest that still fails has {left} \
-                 faults"
+                "seed {seed}: {tried} smaller scenarios tried. The smallest that still fails has \
+                 {left} {faults}"
             );
             self.show_progress(&line);
         };
