@@ -48,22 +48,22 @@ pub struct ByHandOptions {
 /// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
 pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
-        return Err("start the comparison: --rounds must be at least 1".into());
+        return Err("--rounds must be at least 1".into());
     }
     let scenario = scaling_scenario(options.etcd_version)?;
     let prepared = worlds::prepare_world(WorldKind::Kube, None, &options.kube)
-        .map_err(|error| format!("prepare the cluster: {}", error.0))?;
+        .map_err(|error| format!("failed to prepare the cluster: {}", error.0))?;
     let PrepareOutcome::Here(world) = prepared else {
-        return Err("prepare the cluster: the setup ran in a child process, which this benchmark \
+        return Err("failed to prepare the cluster: the setup ran in a child process, which this benchmark \
                     does not support"
             .into());
     };
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
         let seconds = time_scaling_by_operator(&world, &scenario);
-        operator.push(seconds.map_err(|error| format!("scale with the operator: {error}"))?);
+        operator.push(seconds.map_err(|error| format!("failed to scale with the operator: {error}"))?);
         let (seconds, path) = (time_scaling_by_script(options), options.script.display());
-        script.push(seconds.map_err(|error| format!("scale with the script {path}: {error}"))?);
+        script.push(seconds.map_err(|error| format!("failed to scale with the script {path}: {error}"))?);
         println!("finished benchmark round {round} of {}", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");
@@ -81,7 +81,7 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
 
 fn scaling_scenario(version: EtcdVersion) -> Result<Scenario, String> {
     let mut scenario = parse(include_str!("../by-hand/walk.scenario"))
-        .map_err(|errors| format!("parse walk.scenario: {errors:?}"))?;
+        .map_err(|errors| format!("failed to parse walk.scenario: {errors:?}"))?;
     scenario.cluster.version = version;
     Ok(scenario)
 }

@@ -26,9 +26,9 @@ const MAX_CONCURRENT_LAUNCHES: usize = 50;
 /// An error while creating or updating the clusters.
 #[derive(Debug, thiserror::Error)]
 pub enum FleetError {
-    #[error("call the API server: {0}")]
+    #[error("failed to call the API server: {0}")]
     Refused(#[from] kube::Error),
-    #[error("wait for the cluster's status: {0}")]
+    #[error("failed to wait for the cluster's status: {0}")]
     Unheard(#[from] wait::Error),
 }
 

@@ -56,7 +56,8 @@ impl ScalingCurve {
 ///
 /// Fails if a measurement fails or a file cannot be written.
 pub fn report(curves: &[ScalingCurve], output_dir: &Path) -> Result<(), Box<dyn Error>> {
-    fs::create_dir_all(output_dir)?;
+    fs::create_dir_all(output_dir)
+        .map_err(|error| format!("failed to create {}: {error}", output_dir.display()))?;
     let chosen = ScalingCurve::ALL.into_iter();
     for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
@@ -97,7 +98,7 @@ pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<
     if !output.status.success() {
         let (IdleOptions { clusters, members, .. }, status) = (idle, output.status);
         return Err(format!(
-            "measure {clusters} clusters of {members} members: the benchmark process ended with \
+            "failed to measure {clusters} clusters of {members} members: the benchmark process ended with \
              {status}"
         )
         .into());

@@ -125,7 +125,7 @@ async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) ->
     let (start, core) = (Instant::now(), process_cpu_time());
     let mut progress = ProgressSpinner::on_stderr();
     progress.show(&format!("launching {} clusters", idle.clusters));
-    fleet.launch().await.unwrap_or_else(|failed| panic!("failed to {failed}"));
+    fleet.launch().await.unwrap_or_else(|failed| panic!("{failed}"));
     let (launched, launched_core) = (start.elapsed(), process_cpu_time());
     // Wait for the final status write and the reconcile that follows it.
     sleep(Duration::from_secs(60)).await;
@@ -137,7 +137,7 @@ async fn measure_fleet(idle: IdleOptions, operator: &Operator, fleet: &Fleet) ->
     }
     let (after, idled_core) = (CallCounts::from(operator.call_counter()), process_cpu_time());
     let latencies = fleet.measure_edit_latencies(idle.changes).await;
-    let mut latencies = latencies.unwrap_or_else(|failed| panic!("failed to {failed}"));
+    let mut latencies = latencies.unwrap_or_else(|failed| panic!("{failed}"));
     latencies.sort_unstable();
     let sum = |calls: &CallCounts| calls.kubernetes.values().sum::<u64>();
     let etcd = |calls: &CallCounts| calls.etcd.values().sum::<u64>();

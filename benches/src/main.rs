@@ -62,7 +62,7 @@ enum Command {
 fn main() -> ExitCode {
     operator::manager::broken_pipe::exit_on_broken_pipe();
     if let Err(failed) = simulator::determinism::prepare_process() {
-        eprintln!("failed to {failed}");
+        eprintln!("error: failed to {failed}");
         return ExitCode::FAILURE;
     }
     let done = match Cli::parse().command {
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failed) => {
-            eprintln!("failed to {failed}");
+            eprintln!("error: {failed}");
             ExitCode::FAILURE
         }
     }

@@ -66,7 +66,8 @@ pub fn report(json_path: Option<&Path>) -> Result<(), Box<dyn Error>> {
         }
     }
     if let Some(file) = json_path {
-        fs::write(file, serde_json::to_string_pretty(&rows)?)?;
+        fs::write(file, serde_json::to_string_pretty(&rows)?)
+            .map_err(|error| format!("failed to write {}: {error}", file.display()))?;
     }
     Ok(())
 }

@@ -99,7 +99,7 @@ fn print_report(report: &SearchReport) -> ExitCode {
             );
         } else {
             println!(
-                "no violation found, but the search is incomplete; raise --states to finish it"
+                "no violation found, but the search is incomplete. Raise --states to finish it"
             );
         }
         return ExitCode::SUCCESS;

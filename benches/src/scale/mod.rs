@@ -57,21 +57,21 @@ pub struct ScaleOptions {
     rest: u64,
 }
 
-/// Why the benchmark failed. Each message is printed after the words "failed to".
+/// Why the benchmark failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
-    #[error("create a network namespace: {0}. This benchmark needs unprivileged user namespaces")]
+    #[error("failed to create a network namespace: {0}. This benchmark needs unprivileged user namespaces")]
     Namespace(#[source] io::Error),
-    #[error("start the operator {}: {source}", path.display())]
+    #[error("failed to start the operator {}: {source}", path.display())]
     Start { path: PathBuf, source: io::Error },
-    #[error("run the benchmark: {0}")]
+    #[error("failed to run the benchmark: {0}")]
     Io(#[from] io::Error),
-    #[error("run the benchmark: the operator exited with {0}")]
+    #[error("the operator ended during the benchmark with {0}")]
     OperatorExited(ExitStatus),
-    #[error("reach a steady state with all clusters ready: {0}")]
+    #[error("failed to reach a steady state with all clusters ready: {0}")]
     NotAtRest(String),
     #[error(
-        "measure the response time to spec edits: timed out waiting for the operator to make an \
+        "failed to measure the response time to spec edits: timed out waiting for the operator to make an \
          API write for {0} of the edited clusters"
     )]
     UnansweredEdits(usize),
@@ -220,7 +220,7 @@ impl BenchmarkRun {
             "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
              unresponsive. Time from an edit to the operator's first API write:"
         );
-        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}; {slow} edits took over 1 s");
+        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}. Edits that took over 1 s: {slow}");
         println!("    peak memory was {:.0} MiB. After the edits, {summary}", self.operator.memory_mib("VmHWM:")?);
         Ok(())
     }

@@ -117,7 +117,7 @@ impl Violation {
         let source = invariant_citation(self.invariant)
             .map(|source| format!(". This rule is based on {source}"));
         let at = self.at.as_secs_f64();
-        format!("{} (violated at {at:.1} s){}", self.invariant, source.unwrap_or_default())
+        format!("`{}` was violated at {at:.1} s{}", self.invariant, source.unwrap_or_default())
     }
 }
 

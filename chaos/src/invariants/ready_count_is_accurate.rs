@@ -47,7 +47,7 @@ impl Invariant for ReadyCountIsAccurate {
         };
         let lasted = self.claim.report_if_lasted_too_long(READY_COUNT_GRACE_PERIOD, observed.at)?;
         Some(format!(
-            "only {running} pods were running, but the status reported {ready} ready members \
+            "the number of running pods was {running}, but the status reported {ready} ready members \
              {lasted}"
         ))
     }
@@ -70,7 +70,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(1, 3)), None);
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
-        let expected = "only 1 pods were running, but the status reported 3 ready members for \
+        let expected = "the number of running pods was 1, but the status reported 3 ready members for \
              4.0 s (from 1.0 s to 5.0 s). At most 3 s is allowed";
         assert_eq!(evidence, expected);
     }

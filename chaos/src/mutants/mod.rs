@@ -90,7 +90,7 @@ impl PlantedBug {
     pub fn parse(name: &str) -> Result<&'static Self, String> {
         Self::find_by_name(name).ok_or_else(|| {
             let known: Vec<&str> = PLANTED_BUGS.iter().map(|bug| bug.name).collect();
-            format!("unknown planted bug `{name}`; valid names: {}", known.join(", "))
+            format!("unknown planted bug `{name}`. The valid names are {}", known.join(", "))
         })
     }
 }

@@ -57,7 +57,7 @@ impl FromStr for OperatorCall {
         found.map(|(_, call)| *call).ok_or_else(|| {
             let names: Vec<&str> = Self::ALL.iter().map(|(name, _)| *name).collect();
             format!(
-                "`{text}` is not an operator call that can trigger a fault; expected one of: {}",
+                "`{text}` is not an operator call that can trigger a fault. Use one of: {}",
                 names.join(", ")
             )
         })

@@ -198,12 +198,21 @@ pub type WorldResult = Result<(), WorldOperationError>;
 pub enum WorldOperationError {
     #[error("failed to {doing}: {why}")]
     Kubernetes { doing: String, why: String },
-    #[error("etcd request failed: {0}")]
+    /// An etcd request failed, or a member is not in the state that the operation needs. Holds the whole message.
+    #[error("{0}")]
     Etcd(String),
     #[error("failed to run {doing}: {why}")]
     Host { doing: String, why: String },
-    #[error("the test environment `{world}` cannot do this: {what}")]
+    #[error("the test environment `{world}` cannot {what}")]
     CannotDo { world: &'static str, what: String },
+}
+
+impl WorldOperationError {
+    /// Returns the error for a failed etcd request.
+    #[must_use]
+    pub fn etcd_request(cause: impl std::fmt::Display) -> Self {
+        Self::Etcd(format!("etcd request failed: {cause}"))
+    }
 }
 
 /// Returns the error for an operation that a [`World`] does not support. `hint` is advice for the user, and may be

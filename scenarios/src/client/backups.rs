@@ -209,7 +209,7 @@ impl User {
                 Err(_) => format!("no response within {ETCD_ATTEMPT_TIMEOUT:?}"),
             };
             if started.elapsed() >= ETCD_RETRY_TIMEOUT {
-                return Err(WorldOperationError::Etcd(why));
+                return Err(WorldOperationError::etcd_request(why));
             }
             sleep(Duration::from_millis(250)).await;
             // The endpoint may have changed, for example to TLS.

@@ -40,7 +40,7 @@ impl User {
         &self,
         request: impl AsyncFnOnce(Client) -> Result<(), Error>,
     ) -> WorldResult {
-        let failed = WorldOperationError::Etcd;
+        let failed = WorldOperationError::etcd_request;
         let client = self.endpoint.open(0).await.map_err(failed)?;
         let result = tokio::time::timeout(REQUEST_TIMEOUT, request(client)).await;
         let result = result.map_err(|_| failed("the request timed out".to_owned()))?;

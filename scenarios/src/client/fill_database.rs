@@ -29,7 +29,7 @@ impl User {
         if self.set_simulated_filler(cluster, bytes).await? {
             return Ok(());
         }
-        let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::Etcd)?;
+        let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
         for number in 0..mebibytes {
             let key = format!("{FILLER_KEY_PREFIX}{number}");
             match client.put(key, vec![b'.'; FILLER_VALUE_BYTES], None).await {
@@ -45,7 +45,7 @@ impl User {
         if self.set_simulated_filler(cluster, 0).await? {
             return Ok(());
         }
-        let client = self.endpoint.open(0).await.map_err(WorldOperationError::Etcd)?;
+        let client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
         delete_and_compact(client).await.map_err(|it| etcd_error(&it))
     }
 
@@ -79,5 +79,5 @@ async fn delete_and_compact(mut client: Client) -> Result<(), Error> {
 }
 
 fn etcd_error(error: &Error) -> WorldOperationError {
-    WorldOperationError::Etcd(error.to_string())
+    WorldOperationError::etcd_request(error)
 }

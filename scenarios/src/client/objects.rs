@@ -53,7 +53,7 @@ impl FromStr for UserObjectKind {
         let found = Self::ALL.into_iter().find(|kind| kind.to_string().eq_ignore_ascii_case(text));
         found.ok_or_else(|| {
             let all = Self::ALL.map(|kind| kind.to_string()).join(", ");
-            format!("`{text}` is not a supported object kind; use one of {all}")
+            format!("`{text}` is not a supported object kind. Use one of {all}")
         })
     }
 }

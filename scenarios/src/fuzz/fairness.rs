@@ -118,7 +118,7 @@ impl FairnessChecker {
             return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
         }
         let late =
-            "an expectation is checked while faults may be active; put `heal everything` before it";
+            "an expectation is checked while faults may be active. Put `heal everything` before it";
         let is_unsettled = self.may_be_faulty || self.lost > 0;
         match expectation {
             Expectation::Members { .. } if self.may_be_faulty => Err(late),

@@ -31,7 +31,7 @@ impl FromStr for YamlFlowMapping {
 
     fn from_str(text: &str) -> Result<Self, InvalidYaml> {
         let explain = |error: serde_saphyr::Error| {
-            let hint = if text.contains("${") { "; put placeholders in double quotes" } else { "" };
+            let hint = if text.contains("${") { ". Put placeholders in double quotes" } else { "" };
             InvalidYaml(format!("{}{hint}", error.to_string().lines().next().unwrap_or_default()))
         };
         placeholder::check_placeholder_names(text)

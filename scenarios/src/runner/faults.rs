@@ -84,8 +84,8 @@ impl ScenarioRun<'_> {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
             self.add_fault_note(format!(
-                "fault: a target pod was replaced, so `{fault}` continues on the new pod \
-                 (between {now})"
+                "fault: a target pod was replaced, so `{fault}` continues on the new pod. \
+                 The fault now applies between {now}"
             ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;

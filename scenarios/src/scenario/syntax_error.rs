@@ -56,12 +56,16 @@ pub(super) fn syntax_diagnostic(
     diagnostic.allowed = patterns_matching_until_error(words, mismatch, section);
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
     if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
+        diagnostic.message = match mismatch.at {
+            0 => format!("a line cannot start with `{}` in this part of the file", word.text),
+            _ => format!("expected a fault after the colon, found `{}`", word.text),
+        };
         explain_unknown_keyword(&mut diagnostic, &word.text, closest_keyword, section);
     }
     diagnostic
 }
 
-/// Changes `diagnostic` to say that a line cannot start with `word`. If a similar keyword exists, suggests that keyword
+/// Sets the help of `diagnostic` for the unknown keyword `word`. If a similar keyword exists, suggests that keyword
 /// and the line patterns that start with it.
 fn explain_unknown_keyword(
     diagnostic: &mut Diagnostic,
@@ -73,7 +77,6 @@ fn explain_unknown_keyword(
     let is_mark = !typed.contains(char::is_alphabetic);
     let meant = KEYWORD_SYNONYMS.iter().find(|(_, tried)| tried.contains(&typed.as_str()));
     let meant = meant.map(|(begin, _)| *begin).or(closest_keyword).filter(|_| !is_mark);
-    diagnostic.message = format!("a line cannot start with `{word}` in this part of the file");
     diagnostic.help = Some(match meant {
         Some(meant) => format!("did you mean `{meant}`?"),
         None if is_mark => format!("remove `{word}`: lines do not take bullets or numbering"),

@@ -161,7 +161,7 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
          use `--world sim`"
     } else if kube && options.trace.is_some() {
         "`--world kube` keeps no trace, because the requests in a real cluster cannot be \
-         recorded; remove --trace"
+         recorded. Remove --trace"
     } else if !kube && options.any.adapter.is_none() && !options.kube.to_arguments().is_empty() {
         let args = options.kube.to_arguments();
         let or = if args[0] == "--operator" { " or --adapter" } else { "" };

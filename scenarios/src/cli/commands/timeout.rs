@@ -48,6 +48,6 @@ pub(super) fn run_with_timeout(
         }
     }
     let why =
-        format!("the run did not finish within {limit} of wall-clock time; increase --timeout");
+        format!("the run did not finish within {limit} of wall-clock time. Increase --timeout");
     Ok(RunOutcomeWithTrace::from_crash(why, reached))
 }

@@ -41,8 +41,8 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
-            text += &format!("{}: skipped scenario {scenario}, because it needs a feature that is \
-                not offered: {sentence}\n", card.operator);
+            text += &format!("{}: skipped scenario {scenario}, because this operator does not \
+                support `{sentence}`\n", card.operator);
         }
     }
     for card in cards {

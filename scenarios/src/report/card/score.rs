@@ -79,7 +79,7 @@ impl ScoreCard {
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
-            unread => format!(". In {unread} runs, the data could not be read back to check for loss"),
+            unread => format!(". In {unread} of the runs, the data could not be read back to check for loss"),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest = |of: fn(&ScoredRun) -> u64| {

@@ -214,7 +214,7 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners still have data. The status recommends restoring the database file \
+            "only learners or former members still have data. The status recommends restoring the database file \
              of {}, which the simulator cannot do",
             named.name
         ))

@@ -178,7 +178,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     words: "create the cluster by joining the external cluster",
     meaning: "the user creates an EtcdCluster that joins the external etcd cluster",
     tell: |state, _| {
-        let first = RUN_EXTERNAL_CLUSTER.words;
+        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why =
             format!("there is no external cluster to join at this point: add `{first}` first");
         state.elsewhere.ok_or(why)?;
@@ -226,7 +226,7 @@ pub(crate) static DELETE_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     words: "delete the external members",
     meaning: "the external members are permanently deleted, but may remain in etcd's membership",
     tell: |state, _| {
-        let first = RUN_EXTERNAL_CLUSTER.words;
+        let first = RUN_EXTERNAL_CLUSTER.words.replace("<size>", "3");
         let why = format!("there are no external members at this point: add `{first}` first");
         require_or_error(state.elsewhere > Some(0), &why)?;
         state.elsewhere = Some(0);

@@ -5,7 +5,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use chaos::{
-    adapter::Adapter,
+    adapter::{Adapter, cluster_api_resource},
     inspect::{cluster_api, format_error_chain},
     world::WorldSetupError,
 };
@@ -93,7 +93,8 @@ impl RunNamespace {
         let by_hand = if self.is_temporary {
             format!("kubectl delete namespace {}", self.name)
         } else {
-            format!("kubectl delete -n {} etcdcluster {cluster}", self.name)
+            let kind = cluster_api_resource(adapter);
+            format!("kubectl delete -n {} {}.{} {cluster}", self.name, kind.plural, kind.group)
         };
         let deletion = self.delete_run_objects(cluster, pvc_owners, adapter);
         let why = match timeout(CLEANUP_TIMEOUT, deletion).await {

@@ -13,7 +13,7 @@ use std::{
 
 use chaos::world::{
     ActiveFault, CallCounts, ExternalOperator, OPERATOR_RESTART_DELAY, OperatorUnderTest,
-    WorldResult, unsupported_error,
+    WorldOperationError, WorldResult, unsupported_error,
 };
 use nix::sys::signal::Signal;
 use parking_lot::Mutex;
@@ -245,7 +245,10 @@ impl ExternalOperator for OperatorProgram {
             commands.operator = commands.another_build.take().ok_or_else(missing)?;
         }
         let other = Self::start(&self.supervisor.world, commands, None);
-        let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
+        let other = other.map_err(|error| WorldOperationError::Host {
+            doing: "the second operator".to_owned(),
+            why: error.to_string(),
+        })?;
         it.add_undo(move || other.shut_down());
         Ok(())
     }

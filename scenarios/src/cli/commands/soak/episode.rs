@@ -35,7 +35,7 @@ impl CurrentEpisode {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
         let mut lines = vec![format!(
-            "episode {}, which started with {} members on etcd {}:",
+            "episode {}, which started at cluster size {} on etcd {}:",
             episode.number, cluster.size, cluster.version
         )];
         lines.extend(episode.step.instructions.iter().map(|it| format!("  {it}")));

@@ -87,7 +87,7 @@ fn report_already_finished(options: &cli::SoakArgs, checkpoint: SoakCheckpoint) 
         let (verdict, elapsed) =
             (verdict.to_string().to_uppercase(), reporter::format_duration(checkpoint.world));
         println!(
-            "{verdict}  this soak run already ended after {elapsed}; omit --resume to start a new one"
+            "{verdict}  this soak run already ended after {elapsed}. To start a new one, omit --resume"
         );
     }
     verdict

@@ -233,11 +233,11 @@ impl<'a> SoakReporter<'a> {
         let most = self.options.most_memory;
         let memory = used_kib.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         if let Some((has, most)) = memory {
-            return Some(format!("{has} MiB of memory in use; the limit is {most} MiB"));
+            return Some(format!("{has} MiB of memory in use, but the limit is {most} MiB"));
         }
         let limit = self.options.longest_stall.filter(|limit| stall > limit.duration())?;
         let seconds = stall.as_secs_f64();
-        Some(format!("no write was acknowledged for {seconds:.1} s; the limit is {limit}"))
+        Some(format!("no write was acknowledged for {seconds:.1} s, but the limit is {limit}"))
     }
 
     pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {

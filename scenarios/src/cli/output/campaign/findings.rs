@@ -32,7 +32,7 @@ impl FailureEntry {
         let mut details = attempt.explanation.clone();
         if found.tried > 0 {
             let FuzzFailure { tried, faults, .. } = found;
-            details.push(format!("scenario shrunk to {faults} faults in {tried} attempts"));
+            details.push(format!("scenario shrunk (faults left: {faults}, attempts: {tried})"));
         }
         if found.shrink_skipped {
             let note = "not shrunk: --shrink-total was used up, so no time was left to minimize \

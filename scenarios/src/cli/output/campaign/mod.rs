@@ -25,7 +25,7 @@ use crate::{
 
 /// The message for a campaign that ran out of time before any run finished.
 pub(crate) const NOTHING_TESTED_MESSAGE: &str =
-    "no run finished in the given time, so nothing was tested; increase --for";
+    "no run finished in the given time, so nothing was tested. Increase --for";
 
 pub struct CampaignResult<'a> {
     pub tally: &'a CampaignStats,

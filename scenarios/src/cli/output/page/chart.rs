@@ -123,11 +123,11 @@ impl ChartBuilder<'_> {
                 ),
                 Some(margin) if margin < 0 => {
                     let height = PIXELS_PER_VOTER * -margin as f64;
-                    (height, "#c0262d", format!("{} voters short of a majority", -margin))
+                    (height, "#c0262d", format!("additional voters needed for quorum: {}", -margin))
                 }
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
-                    (height, "#7fb98d", format!("quorum survives {margin} more member failures"))
+                    (height, "#7fb98d", format!("member failures that quorum can survive: {margin}"))
                 }
             };
             let above = margin.is_some_and(|margin| margin >= 0);

@@ -161,7 +161,7 @@ fn failed_to_run_error(command: &str, error: &std::io::Error) -> WorldOperationE
     WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 
-/// Checks that the EtcdCluster CRD is installed, by listing EtcdClusters. The test does not install the CRD for an
+/// Checks that the cluster's CRD is installed, by listing its objects. The test does not install the CRD for an
 /// operator that is already deployed.
 async fn check_crd_installed(
     kube: &Client,
@@ -172,9 +172,10 @@ async fn check_crd_installed(
         cluster_api(kube.clone(), namespace, adapter).list(&ListParams::default().limit(1)).await;
     let how = adapter
         .map_or(" Deploy it with `kind-config/deploy`, or pass --operator in-process", |_| "");
+    let kind = chaos::adapter::cluster_api_resource(adapter).kind;
     listed.map(drop).map_err(|error| {
         WorldSetupError(format!(
-            "failed to list EtcdClusters in namespace {namespace}: {}\n  Is the operator \
+            "failed to list {kind} objects in namespace {namespace}: {}\n  Is the operator \
              deployed?{how}",
             format_error_chain(&error)
         ))
