@@ -1,7 +1,7 @@
 //! A simulated Kubernetes: API server, controllers and kubelets.
 //!
 //! To test a `kube` controller, start a [`Cluster`]. [`RestartCheck`] restarts the controller after each of its writes.
-//! The modules are the parts of the cluster, which such a test does not need.
+//! Such a test needs only the types at the crate root. The modules implement the cluster's components.
 //!
 //! This crate does not depend on etcd; kubelets start containers through [`runtime`].
 

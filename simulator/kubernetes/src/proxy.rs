@@ -48,7 +48,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Queues a change of a Service or EndpointSlice. The change takes effect on routing at the later time `at`.
+    /// Queues a change to a Service or EndpointSlice. Routing reflects the change from `effective_at` onwards.
     pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
         self.table.apply_due_updates(now);
         self.table.enqueue_change(change, at, parse_service, parse_endpoint_slice);

@@ -72,7 +72,7 @@ impl HttpProbe {
     }
 }
 
-/// A failure to start a container or sandbox, reported in the container's `waiting` state.
+/// The error when a container or sandbox cannot start. It appears in `state.waiting` of the container's status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}: {message}")]
 pub struct StartFailed {
@@ -155,7 +155,8 @@ pub trait ContainerRuntime: Send {
 
     fn delete_volume(&mut self, volume: &str);
 
-    /// Whether programs run in the containers. If none does, the kubelet can accept any kind of probe or hook.
+    /// Whether this runtime runs programs in its containers. If not, probes and hooks have nothing to act on, so the
+    /// kubelet accepts even the kinds that it does not model.
     fn runs_programs(&self) -> bool {
         true
     }

@@ -313,8 +313,8 @@ async fn active_faults_are_reported(net: AnyNet) {
     assert!(net.is_whole(), "a removed host must not count as a fault");
 }
 
-/// Tests that `is_whole` and `is_reachable` reflect injected faults. Runs only on the simulated network, because the
-/// loopback network does not support these queries.
+/// Tests that the network reports whether any fault is active, and whether one host can reach another. Runs only on the
+/// simulated network, because the loopback network cannot report reachability.
 #[test]
 fn reachability_reflects_faults() {
     simulate(1, async |simulation| {

@@ -30,7 +30,7 @@ pub(super) struct Boot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HostRunState {
     Open,
-    /// The host is paused. The task is woken when the host resumes.
+    /// The host is paused. Its tasks wait until it resumes.
     Paused,
     /// The host has been killed. Tasks and sockets from before the kill never run again.
     Dead,
@@ -54,7 +54,7 @@ struct HostTable {
     frozen: BTreeSet<HostId>,
 }
 
-/// The hosts of one network. Clones share the same table.
+/// A shared handle to the table of all hosts in one network.
 #[derive(Clone)]
 pub(super) struct Hosts(Arc<Mutex<HostTable>>);
 
@@ -68,8 +68,7 @@ impl Hosts {
     pub(super) fn add(&self, name: &str) -> io::Result<HostId> {
         let mut table = self.0.lock();
         let Some(ip) = table.free.pop_front() else {
-            let used = table.hosts.len();
-            let text = format!("no address left for host {name}: {used} addresses are in use");
+            let text = format!("no address left for host {name:?}: all IP addresses are in use");
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         let id = HostId(table.next);
@@ -120,7 +119,8 @@ impl Hosts {
         Boot { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Aborts the tasks spawned directly on a killed host. Tasks spawned later belong to the host's next [`Boot`].
+    /// Aborts the tasks that were registered for the host with [`Self::register_task`]. Also advances the host's boot
+    /// number, so that tasks spawned after the kill can run while older tasks cannot.
     pub(super) fn abort_tasks_of_killed_host(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
@@ -155,7 +155,8 @@ impl Hosts {
         self.0.lock().frozen.contains(&id)
     }
 
-    /// Returns whether tasks of `boot` may run. If the host is paused, `context` is woken when it resumes.
+    /// Returns the state of `boot`'s host: running, paused, or killed since that boot. If the host is paused, the
+    /// calling task is woken when the host resumes.
     pub(super) fn run_state(&self, boot: Boot, context: &Context<'_>) -> HostRunState {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);
@@ -235,7 +236,7 @@ mod tests {
         hosts.remove(first);
         let next: Vec<_> = (0..3).map(|_| hosts.ip(hosts.add("b").unwrap())).collect();
         assert_eq!(next.iter().position(|ip| *ip == address), Some(2));
-        assert!(hosts.add("c").unwrap_err().to_string().starts_with("no address left for host c"));
+        assert!(hosts.add("c").unwrap_err().to_string().starts_with("no address left for host \"c\""));
     }
 
     #[test]

@@ -61,7 +61,7 @@ pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 pub type AcceptFuture<'a> =
     Pin<Box<dyn Future<Output = io::Result<(Stream, SocketAddr)>> + Send + 'a>>;
 
-/// One simulated machine on the network: a pod, the API server, the operator.
+/// The ID of a host on the network. A host is a simulated machine that runs, for example, a pod or the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostId(pub u32);
 
@@ -100,7 +100,7 @@ pub trait Net: Send + Sync {
     /// Spawns a task on the host. The task is aborted when the host is killed.
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
-    /// Immediately ends all tasks and connections of the host. Spawning a task on it afterwards restarts it.
+    /// Kills the host, which immediately ends all its tasks and connections. To restart the host, call [`Net::spawn`].
     fn kill(&self, host: HostId, death: KillMode);
 
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
@@ -111,24 +111,29 @@ pub trait Net: Send + Sync {
     /// Starts a one-way partition: holds all packets from `from` to `to` until [`Net::heal`].
     fn cut(&self, from: HostId, to: HostId);
 
-    /// Ends a one-way partition. Held packets are delivered when TCP would retransmit them.
+    /// Ends a one-way partition started by [`Net::cut`]. Packets sent during the partition arrive when TCP would next
+    /// retransmit them.
     fn heal(&self, from: HostId, to: HostId);
 
-    /// Sets a firewall predicate for new connections. A connection attempt that the predicate rejects gets no response.
-    /// The default implementation of this method ignores the predicate.
+    /// Installs a firewall that filters new connections. A blocked connection attempt gets no response. The default
+    /// implementation does nothing.
     fn set_guard(&self, _guard: ConnectionFilter) {}
 
-    /// Returns the bandwidth of a connection in bytes per second. Used only to time copies of a large database.
+    /// Returns the bandwidth of a connection in bytes per second. Used only to compute how long the transfer of a large
+    /// etcd snapshot takes.
     fn bandwidth(&self) -> u64 {
         GIGABIT_BYTES_PER_SEC
     }
 
-    /// Pass `true` to announce that no faults are planned. Simulated etcd members may then skip heartbeats, which saves
-    /// CPU time. Pass `false` at least five seconds before the next fault. Otherwise the members may notice that fault
-    /// up to five seconds late.
+    /// Starts (`true`) or ends (`false`) a period in which the caller injects no faults. During this period, simulated
+    /// etcd members may skip heartbeats to save CPU time.
+    ///
+    /// End the period at least five seconds before the next fault. Otherwise the members may notice the fault up to
+    /// five seconds late.
     fn rest(&self, _rests: bool) {}
 
-    /// Whether the caller of [`Net::rest`] has promised to inject no faults for now, so that hosts may skip heartbeats.
+    /// Whether the network is in a fault-free period, started with [`Net::rest`]. Simulated etcd members may then skip
+    /// heartbeats to save CPU time.
     fn is_at_rest(&self) -> bool {
         false
     }

@@ -38,7 +38,8 @@ pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -
     }))
 }
 
-/// Removes the simulated network from this thread when dropped, even in a panic. Drop the tokio runtime first.
+/// A guard that uninstalls this thread's simulated network when dropped, even during a panic. The guard must outlive
+/// the tokio runtime, whose tasks use the network.
 struct UninstallGuard(SimNet);
 
 impl Drop for UninstallGuard {

@@ -92,7 +92,7 @@ fn is_pod_initialized(view: &PodView) -> bool {
     view.inits.iter().all(has_succeeded)
 }
 
-/// Builds `initContainerStatuses`. An init container is `ready` once it succeeds, and never `started`.
+/// Builds `initContainerStatuses`. `ready` is true once the init container has succeeded. `started` is always false.
 fn init_container_statuses(pod: &Value, view: &PodView) -> Value {
     let mut statuses = container_statuses(pod.items("/spec/initContainers"), &view.inits);
     for (status, container) in statuses.iter_mut().zip(&view.inits) {

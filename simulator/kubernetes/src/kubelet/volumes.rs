@@ -103,13 +103,14 @@ pub(super) fn container_mounts_with_env(
             (_, Volume::Persistent { .. }) => {
                 return Err("subPath must not contain '..'".to_owned());
             }
-            (_, Volume::Scratch) => return Err("not modelled: subPath of an emptyDir".to_owned()),
+            (_, Volume::Scratch) => return Err("not modelled: subPath on an emptyDir volume".to_owned()),
         }
     }
     Ok(mounts)
 }
 
-/// Mounts `content` as the file `path`, by adding it to the [`Volume::Files`] mounted at the parent directory.
+/// Mounts a single file at `path`, for a `subPath` mount. The file is added to the [`Volume::Files`] of its parent
+/// directory. No file is added if `content` is `None`.
 fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content: Option<&Vec<u8>>) {
     let Some((folder, name)) = path.rsplit_once('/') else { return };
     let around =
@@ -218,7 +219,8 @@ fn projected_volume(
             Volume::Files(files) => all.extend(files),
             _ => {
                 return Err(MountFailureCause::NotModelled(
-                    "a projected volume with an unsupported kind of source".to_owned(),
+                    "a projected volume source other than configMap, secret, downwardAPI or \
+                     serviceAccountToken".to_owned(),
                 ));
             }
         }

@@ -1,7 +1,7 @@
 //! Conformance tests against responses recorded from a real Kubernetes 1.34 API server.
 //!
-//! Each line of a file in `recorded/` holds one request and its response. Each request is replayed on the real server's
-//! previous result, not the simulator's. A mismatch thus cannot affect later requests.
+//! Each line of a file in `recorded/` holds one request and its response. The simulator replays each request against
+//! the object that the real server had stored at that point. One mismatch therefore cannot cause further mismatches.
 
 use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
@@ -27,8 +27,6 @@ fn scenario_type_schema(scenario: &Value) -> TypeSchema {
 }
 
 /// Builds the field manager for replaying the recorded request `step`, with the timestamp that the real server wrote.
-/// If the request changed nothing, the simulator must not write a timestamp. The manager then gets a time far in the
-/// future, so that the test fails if that time is written.
 fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
@@ -43,6 +41,8 @@ fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Va
         let time = entry["time"].as_str().filter(|_| mine && !unchanged)?;
         time.parse::<Timestamp>().ok()
     });
+    // A request that changed nothing must not write a timestamp. If the simulator writes one anyway, this time in
+    // the far future makes the test fail.
     let late = || Timestamp::UNIX_EPOCH + Span::new().hours(24 * 365 * 100);
     Manager {
         name: text("manager"),
@@ -52,7 +52,8 @@ fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Va
     }
 }
 
-/// Strips the metadata that the server sets, including `managedFields`, and empty maps, which built-in kinds omit.
+/// Returns `object` without the metadata that the server sets, such as `uid` and `managedFields`. Also drops empty maps
+/// from the metadata, because built-in kinds omit them.
 fn without_server_metadata(object: &Value) -> Value {
     let mut object = object.clone();
     let metadata = object["metadata"].as_object_mut().unwrap();
@@ -147,8 +148,8 @@ fn replay_recorded_scenario(scenario: &Value) {
     }
 }
 
-/// Returns the recorded object `expected`, but with the `managedFields` of the simulator's result, `found`. If only
-/// their timestamps differ from `before`, restores the old timestamps, as the real API server does.
+/// Returns a copy of `expected` (the real server's result) with the `managedFields` of `found` (the simulator's
+/// result). `before` is the object before the request.
 fn expected_with_simulated_managed_fields(
     before: Option<&Value>,
     found: &Value,
@@ -157,6 +158,7 @@ fn expected_with_simulated_managed_fields(
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
+        // The real API server keeps the old timestamps if nothing else changed.
         restore_times_if_unchanged(before, &mut settled);
     }
     settled

@@ -1,6 +1,6 @@
-//! The part of this module that exists without the `determinism` feature.
+//! A stub for the `determinism` module, used when the `determinism` feature is disabled.
 
-/// Calls `init` directly. Only with the `determinism` feature must `init` be kept from using up seeded random numbers.
+/// Calls `init` directly. This is the stub for builds without the `determinism` feature, which do not simulate entropy.
 pub fn run_with_fixed_entropy<T: Send>(init: impl FnOnce() -> T + Send) -> T {
     init()
 }

@@ -3,8 +3,10 @@
 //! Only threads that called [`enable_simulation_on_thread`] are affected; all others get the kernel's results.
 //!
 //! The overrides apply to everything that calls libc, such as std, `rand` and `jiff`, because the dynamic linker
-//! prefers the executable's symbols to those in libc.so. Overriding `syscall` covers the keys and signatures of `ring`:
-//! it gets random bytes from the getrandom 0.2 crate, which calls `syscall`.
+//! prefers the executable's symbols to those in libc.so.
+//!
+//! `syscall` is overridden because the getrandom 0.2 crate uses it to get random bytes. The `ring` crate needs those
+//! bytes for keys and signatures.
 
 #![expect(
     unsafe_code,
@@ -90,8 +92,10 @@ pub(super) unsafe extern "C" fn getrandom(
 type Syscall =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
-/// Makes a system call with inline assembly, and returns its result or a negated errno. This bypasses libc's `syscall`,
-/// which this module overrides. The original cannot be called, because a statically linked program does not contain it.
+/// Makes a system call on x86-64 and returns its result or a negated errno.
+///
+/// Uses inline assembly because this module overrides libc's `syscall`. In a statically linked program, the override
+/// replaces libc's function entirely, so there is nothing to forward the call to.
 #[cfg(target_arch = "x86_64")]
 unsafe fn raw_syscall([number, a, b, c, d, e, f]: [c_long; 7]) -> c_long {
     let result;

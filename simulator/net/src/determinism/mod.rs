@@ -10,8 +10,8 @@
 //! - fastrand decides the jitter of kube's watcher backoff.
 //! - tokio's RNG picks the branch in a `select!` without `biased`.
 //!
-//! Tokio's task IDs are not controlled, and differ between runs in one process. This does not affect the trace: all
-//! hosts share one runtime, which is dropped only after the last trace line.
+//! Tokio's task IDs are not controlled, and differ between runs in one process. They affect the order in which tasks
+//! are dropped when a runtime shuts down. All hosts share one runtime, which shuts down after the trace is complete.
 
 mod interpose;
 mod process;
@@ -71,7 +71,7 @@ pub enum NotDeterministic {
 pub struct SimulationOptions {
     pub seed: Seed,
     pub net: SimNetOptions,
-    /// How many lines of the trace (the simulation's event log) are kept in memory. Its hash still covers all lines.
+    /// The number of trace (event log) lines to keep in memory. Discarded lines still count towards the trace's hash.
     pub keep_lines: usize,
 }
 

@@ -1,4 +1,5 @@
-//! Makes a process and its threads deterministic: seeds the `ahash` crate, and checks that the libc overrides work.
+//! Prepares the process and its threads for deterministic simulation. Seeds the `ahash` crate, and checks that the
+//! simulator intercepts libc's `getrandom` and `clock_gettime`.
 //!
 //! Invariants: after [`init_simulation_thread`] succeeds, libc returns only simulated entropy and simulated time on
 //! that thread, to every library.
@@ -20,7 +21,7 @@ thread_local! {
     static NEXT_AHASH_SEED: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// The random source for ahash: a counter on simulation threads, and std's random keys elsewhere.
+/// Supplies the seeds for `ahash` hashers. Seeds are deterministic on a simulation thread, and random on other threads.
 struct AhashSource;
 
 impl ahash::random_state::RandomSource for AhashSource {

@@ -62,7 +62,7 @@ impl LoopbackNet {
         let Some((range, claim)) = claimed else {
             let text = "no 127.X.0.0/16 loopback range is available. Either all ranges are in use, \
                  or this machine has no loopback address besides 127.0.0.1. By default, only Linux \
-                 has the other addresses";
+                 assigns all of 127.0.0.0/8 to the loopback interface";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         Ok(Self::new(host_addresses(range), Some(claim), trace))
@@ -222,7 +222,8 @@ impl LoopbackNetState {
         }
     }
 
-    /// Waits until traffic passes in both directions between the hosts, as a TCP handshake requires.
+    /// Waits until no fault blocks traffic between `from` and `peer` in either direction, as a TCP handshake requires.
+    /// Returns immediately if `peer` is `None`.
     async fn wait_until_reachable(&self, from: HostId, peer: Option<HostId>) {
         let Some(peer) = peer else { return };
         let mut faults = self.faults.subscribe();
@@ -231,7 +232,7 @@ impl LoopbackNetState {
             faults.wait_for(|it| !it.is_blocked(from, peer) && !it.is_blocked(peer, from)).await;
     }
 
-    /// Whether a partition or a lost node blocks traffic from `from` to `to`.
+    /// Whether traffic from `from` to `to` is blocked, either by a partition or because a machine is down.
     fn is_blocked(&self, from: HostId, to: HostId) -> bool {
         self.faults.borrow().is_blocked(from, to)
     }
@@ -252,7 +253,8 @@ impl NetworkFaults {
     }
 }
 
-/// Returns 10,000 consecutive addresses, starting at 127.`range`.0.10. No run on one machine needs that many hosts.
+/// Returns the pool of host IPs: 10,000 consecutive addresses from `127.<second_octet>.0.10`. That is more than any
+/// simulation on one machine needs.
 fn host_addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(127, range, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))

@@ -55,7 +55,8 @@ impl SocketRegistry {
         self.open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.abort());
     }
 
-    /// Permanently stops reads on all existing connections to `peer`.
+    /// Makes reads hang on all existing connections to `peer`, to simulate that its machine went down. These
+    /// connections never receive data again.
     pub(super) fn stop_reads_from(&self, peer: HostId) {
         let sockets = self.open_sockets();
         sockets.iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.stop_reads());
@@ -116,9 +117,8 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
         open
     }
 
-    /// Runs `action` on the socket, unless the socket's host is paused (returns `Pending`) or killed (returns an
-    /// error). If `action` is pending, saves the task's waker so that the task can be woken when the socket is closed.
-    /// Closing a real socket does not wake its waiting tasks by itself.
+    /// Polls the socket with `action`. Returns `Pending` instead while the socket's host is paused, and a connection
+    /// reset if the host was killed.
     fn poll<R>(
         &self,
         context: &mut Context<'_>,
@@ -134,6 +134,7 @@ impl<T: AbruptClose + 'static> TrackedSocket<T> {
             None => Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
         };
         if result.is_pending() {
+            // Closing a real socket does not wake the tasks that wait on it, so keep the waker to do that explicitly.
             self.register_waker(context);
         }
         result
@@ -180,8 +181,8 @@ impl<T: AbruptClose> Socket for TrackedSocket<T> {
 
 pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
-/// Wraps a real TCP stream so that simulated faults affect it. `boot` identifies the local host and its current run.
-/// `peer` is the host at the other end, or `None` if the other end is outside this network.
+/// Wraps a real TCP stream so that simulated faults affect it. The stream belongs to the host `boot.host`. `peer` is
+/// the remote host, or `None` if the remote end is outside this network.
 pub(super) fn wrap_stream(
     shared: Arc<LoopbackNetState>,
     boot: Boot,
@@ -192,17 +193,18 @@ pub(super) fn wrap_stream(
 }
 
 impl LoopbackStream {
-    /// Simulates writing `length` bytes to a peer whose machine went down during this connection. While the machine is
-    /// down, the write succeeds but the data is discarded. Once the machine is back, the write fails with a connection
-    /// reset. Returns `None` if the machine never went down, in which case the caller does a real write.
+    /// Returns the simulated result of writing `length` bytes to a peer whose machine went down. Returns `None` if the
+    /// machine has stayed up during this connection. The caller must then do a real write.
     fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {
             return None;
         }
         if self.0.shared.is_node_lost(peer) {
+            // The machine is still down: the write succeeds, but the data is discarded.
             return Some(Ok(length));
         }
+        // The machine is back, but no longer knows this connection.
         self.0.abort();
         Some(Err(io::ErrorKind::ConnectionReset.into()))
     }

@@ -14,7 +14,8 @@ use turmoil_net::{Packet, TcpSegment, Transport};
 
 use super::tcp_workarounds::{ConnectionAddrs, source_and_destination};
 
-/// The maximum unacknowledged bytes per connection. turmoil-net has no window scaling.
+/// The maximum number of unacknowledged bytes per connection. TCP's window field has 16 bits, and the simulated TCP
+/// stack (turmoil-net) does not support window scaling.
 const MAX_WINDOW_BYTES: u32 = u16::MAX as u32;
 
 /// The TCP sender's state: the sequence number that the peer has acknowledged, and the next one to be sent.
@@ -39,8 +40,10 @@ impl InFlightTracker {
         self.0.entry(source_and_destination(packet, segment)).or_insert(fresh).next = next;
     }
 
-    /// Records an arriving packet, and returns whether its receiver may now have packets to send. This is false only
-    /// for a pure ACK whose receiver was not blocked by a full TCP window.
+    /// Records the arrival of `packet`. Returns whether the destination host may now have packets to send.
+    ///
+    /// For an ACK without data, this is true only if the host's send window was full. For other packets, it is always
+    /// true.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);

@@ -68,8 +68,9 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Records the differences between `old` and `new`. `kind` says whether to treat both as maps, lists or single
-    /// values. Returns true if they were compared as a whole, and false if their fields or items were compared.
+    /// Compares `old` and `new` as maps, lists or indivisible values, according to `kind`, and records the differences.
+    ///
+    /// Returns true if they are leaves, meaning that the comparison did not descend into fields or items.
     fn compare_as_kind(
         &mut self,
         kind: TraversalKind,
@@ -131,8 +132,10 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Compares the old and new versions of one item in a keyed list or set. `element` is the item's key. `old` and
-    /// `new` are slices because a list may contain that key several times. Such duplicates are compared as one value.
+    /// Compares the old and new list items that have the key `element`.
+    ///
+    /// `old` and `new` normally hold at most one item each. They hold more if the list has duplicate keys. The
+    /// duplicates are then compared together, as one value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

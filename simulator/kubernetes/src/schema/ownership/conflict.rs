@@ -1,5 +1,7 @@
-//! The errors of server-side apply, with the same messages as in the real API server. There, a type mismatch is an HTTP
-//! 500. Conflicts are an HTTP 409, whose `Status` lists each conflict as one cause.
+//! The errors of server-side apply, with the real API server's messages.
+//!
+//! The real server returns HTTP 500 for a type mismatch. For conflicts, it returns HTTP 409 and lists each conflict in
+//! the `causes` of the `Status`.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -14,10 +16,10 @@ pub enum ApplyError {
     /// The apply would change fields that other managers own. Displays as the `Status` message.
     #[error("{}", conflict_message(.0))]
     Conflicts(Vec<Conflict>),
-    /// The configuration does not match the schema.
+    /// The object in the apply request does not match the schema.
     #[error("{0}")]
     Type(TypeMismatch),
-    /// The configuration sets `metadata.managedFields`.
+    /// The object in the apply request sets `metadata.managedFields`, which is not allowed.
     #[error("metadata.managedFields must be nil")]
     ManagedFields,
 }

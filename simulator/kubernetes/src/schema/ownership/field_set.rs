@@ -76,7 +76,8 @@ impl FieldSet {
         })
     }
 
-    /// Returns the paths in this set that are not in `other`. If `other` has `.a`, this still keeps `.a.b`.
+    /// Returns the paths in this set that are not in `other`. Only exact matches are removed: subtracting `.a` does not
+    /// remove `.a.b`.
     pub(super) fn difference(&self, other: &Self) -> Self {
         self.combine_children_with(other, self.member && !other.member, |mine, theirs| {
             Some(theirs.map_or_else(|| mine.clone(), |theirs| mine.difference(theirs)))
@@ -106,8 +107,10 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus the parents of its paths: `.a.b` adds `.a`, if the schema declares `a` as a property.
-    /// Removing the resulting set from an object leaves no empty parent objects behind.
+    /// Returns this set plus the parent fields of its paths, such as `.spec` for `.spec.replicas`. Pruning uses this to
+    /// avoid leaving empty parent objects behind.
+    ///
+    /// Only parents that the schema declares are added, not map keys or list items.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

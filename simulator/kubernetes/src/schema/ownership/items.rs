@@ -1,5 +1,7 @@
-//! Computes the key, such as `[port=80]`, that identifies an item of a keyed list or set within a field path. Duplicate
-//! keys are not rejected here, because applying, comparing and merging each treat duplicates differently.
+//! Computes the path element that identifies a list item, such as `[port=80]` in `.spec.ports[port=80]`.
+//!
+//! Two items may get the same element. Callers must handle such duplicates, because applying, comparing and merging
+//! each treat them differently.
 
 use serde_json::Value;
 
@@ -28,10 +30,11 @@ pub(super) fn traversal_kind(node: &TypeNode, value: Option<&Value>) -> Traversa
     }
 }
 
-/// Returns the items of a keyed list or set in order, each paired with its key in a field path, such as `[port=80]`.
+/// Pairs each item of a keyed list or set with the path element that identifies it, such as `[port=80]`. Keeps the
+/// order of the list.
 ///
 /// # Errors
-/// If no key can be computed for some items. Returns one message per such item, worded as by the real API server.
+/// Returns the real API server's error message for each item that cannot be identified.
 pub(super) fn items_with_path_elements<'a>(
     node: &TypeNode,
     list: Option<&'a Value>,

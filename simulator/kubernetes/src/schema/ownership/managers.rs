@@ -17,12 +17,12 @@ pub(super) enum ManagerOperation {
     Update,
 }
 
-/// Identifies one `managedFields` entry. `api_version` is set for `Update` entries, because a manager has one per API
-/// version. It is empty for `Apply` entries, because a manager has a single one that covers all versions.
+/// Identifies one `managedFields` entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ManagerId {
     pub(super) manager: String,
     pub(super) operation: ManagerOperation,
+    /// The API version of an `Update` entry. Empty for an `Apply` entry, which covers all versions.
     pub(super) api_version: String,
     pub(super) subresource: String,
 }
@@ -39,7 +39,8 @@ impl ManagerId {
         id.with_api_version(&manager.api_version)
     }
 
-    /// Sets `api_version` if the operation is `Update`. The ID of an `Apply` manager has no API version.
+    /// Returns this ID with `api_version` set. The ID of an `Apply` entry is returned unchanged, because that entry
+    /// covers all API versions.
     pub(super) fn with_api_version(self, api_version: &str) -> Self {
         match self.operation {
             ManagerOperation::Apply => self,
@@ -75,8 +76,8 @@ pub(super) fn write_managed_fields(object: &mut Value, managers: &ManagedFields)
     write_entries(object, managers.iter().collect());
 }
 
-/// Sets an object's `managedFields` to `entries`. Unlike `write_managed_fields`, allows several entries with the same
-/// `ManagerId`.
+/// Sets an object's `managedFields` to `entries`, which may contain the same `ManagerId` more than once. A write to the
+/// `Scale` subresource can produce such duplicates.
 pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
     let Some(object) = object.as_object_mut() else { return };
     if entries.is_empty() {

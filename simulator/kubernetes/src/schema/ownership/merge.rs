@@ -1,7 +1,8 @@
 //! The step of server-side apply that merges the request's object into the live object.
 //!
-//! This step keeps the fields that the request omits; `prune` deletes them later if they have no owner. List items that
-//! appear in the request take the request's order. All other items keep their order from the live object.
+//! Fields that the request omits are kept. The pruning step decides later whether to delete them.
+//!
+//! List items that are in the request are ordered as in the request. The other items are ordered as in the live object.
 
 use serde_json::{Map, Value};
 
@@ -58,7 +59,7 @@ fn merge_lists(live: Option<&Value>, applied: Option<&Value>, node: &TypeNode) -
     Some(Value::Array(merged.collect()))
 }
 
-/// Returns the live item identified by `element`, or `None` if it is missing or duplicated.
+/// Returns the list item whose key is `element`, or `None` unless exactly one item has that key.
 fn find_unique_item<'a>(items: &ListItems<'a>, element: &PathElement) -> Option<&'a Value> {
     let mut twins = items.iter().filter(|(other, _)| other == element);
     match (twins.next(), twins.next()) {
@@ -76,9 +77,11 @@ fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
-/// Returns the order of the items after merging the applied list `new` into the live list `old`. Items in `new` keep
-/// their order. An item that is only in `old` stays in front of the next item that both lists share. For example, `old
-/// = [x, a]` and `new = [a, b]` give `[x, a, b]`.
+/// Returns the order of the items after merging the applied list `new` into the live list `old`. For example, merging
+/// `[a, b]` into `[x, a]` gives `[x, a, b]`.
+///
+/// Items of `new` keep their order. An item that is only in `old` (here `x`) stays before the next item that is in both
+/// lists (here `a`).
 fn merged_order(old: &ListItems<'_>, new: &ListItems<'_>) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();

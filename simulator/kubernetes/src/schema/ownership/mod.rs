@@ -39,7 +39,7 @@ use self::{
 };
 use super::types::TypeSchema;
 
-/// Describes a write for `managedFields`: the field manager's name, the subresource and API version, and the time.
+/// The field manager that makes a write request, with the details of the request that `managedFields` records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manager {
     /// The request's `fieldManager` parameter, or else the client name from its `User-Agent`.
@@ -154,8 +154,10 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
 
-/// Returns the `managedFields` from which an update starts. Uses those that the client sent in `new`. Uses those of
-/// `old` instead if the client sent none, or if the update is to a subresource.
+/// Returns the `managedFields` entries to which an update's ownership changes are then applied.
+///
+/// These are normally the entries of the stored object, `old`. A client can replace or clear them by setting
+/// `managedFields` in `new`, except in a write to a subresource.
 fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
     let live = || old.map(managers::read_managed_fields).unwrap_or_default();
     if !manager.subresource.is_empty() {
@@ -168,7 +170,8 @@ fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> M
     if sent.is_empty() { live() } else { sent }
 }
 
-/// Builds `managedFields` for a `live` object that has none: the manager `before-first-apply` owns all its fields.
+/// Builds the initial `managedFields` for a `live` object that has none. The object's existing fields are assigned to a
+/// placeholder manager named `before-first-apply`.
 fn owners_before_first_apply(
     empty: &Value,
     live: &Value,
@@ -191,8 +194,10 @@ fn zero_object_of_kind(schema: &TypeSchema, like: &Value) -> Value {
     empty
 }
 
-/// Returns the fields that a write by `manager` can neither change nor own. For a write to the `status` subresource,
-/// this is `spec`. For a write to the main resource, this is `status`, if the kind has a `status` subresource.
+/// Returns the fields that a write by `manager` can neither change nor own.
+///
+/// If a kind has a `status` subresource, writes to the subresource ignore `spec`, and writes to the main resource
+/// ignore `status`.
 fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),

@@ -1,7 +1,7 @@
 //! Computes the fields that a manager comes to own through a server-side apply.
 //!
-//! The manager owns each map key and list item that it applies. For a nested object that the schema declares, such as
-//! `spec`, the manager owns the fields inside the object but not the object itself.
+//! The manager owns each map key and list item that it applies. It does not own the enclosing objects that the schema
+//! declares. For example, applying `spec.replicas` gives it `spec.replicas`, but not `spec` itself.
 
 use serde_json::Value;
 

@@ -13,7 +13,8 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Deletes from `merged` the fields that were in the `previous` apply by `applier` and that no manager owns now.
+/// Returns `merged` without the fields that `applier` has stopped applying. A field is kept if any manager still owns
+/// it. `previous` holds the fields of `applier`'s previous apply request.
 pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,

@@ -2,9 +2,10 @@
 //!
 //! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34). They matter to clients
 //! that set replicas with server-side apply:
-//! - A write to `Scale` moves the replicas field from a manager's `Update` entry to a second entry without a timestamp.
-//!   The cause is that `Update` entries in `managedFields` are per API version, and `Scale` has its own version.
-//! - If a manager has two `Update` entries as a result, the next write reads only the last one.
+//! - A write to `Scale` can split a manager's `Update` entry in `managedFields` in two. The replicas field moves to the
+//!   new entry, which has no timestamp. This happens because `Update` entries are matched by API version, and `Scale`
+//!   has a different API version than the object.
+//! - After such a split, the next write reads only the last of the two entries.
 //! - After scaling to zero, the replicas field has no owner, because a `Scale` omits that field when it is zero.
 
 use serde_json::Value;
@@ -18,7 +19,8 @@ use super::{
 const SCALE_API_VERSION: &str = "autoscaling/v1";
 const SCALE_REPLICAS_PATH: &[&str] = &["spec", "replicas"];
 
-/// Carries the ownership of the replicas field between an object and its `Scale` subresource during one write.
+/// Tracks which managers own an object's replicas field during a write to its `Scale` subresource. The owners are
+/// copied to the `Scale` before the write, and back to the object afterwards.
 pub struct ScaleFieldOwnership<'a> {
     known: ManagedFields,
     replicas: &'a [&'a str],

@@ -73,10 +73,11 @@ pub(super) fn record_update_ownership(
     managers.insert(me, entry);
 }
 
-/// The maximum number of `Update` entries. If there are more, the oldest are merged into one entry per API version.
+/// The number of `Update` entries in an object's `managedFields` above which the oldest entries are merged.
 const MAX_UPDATE_MANAGERS: usize = 10;
 
-/// Merges the oldest `Update` entries in excess of `MAX_UPDATE_MANAGERS` into an entry named `ancient-changes`.
+/// Merges the oldest `Update` entries in `managedFields` if there are more than `MAX_UPDATE_MANAGERS`. Their fields go
+/// to a manager named `ancient-changes`, which has one entry per API version.
 pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()

@@ -17,7 +17,7 @@ pub enum PatchError {
     /// The patch cannot be decoded (HTTP 400).
     #[error("{0}")]
     Malformed(String),
-    /// A JSON patch operation failed or is unknown (HTTP 422). The real server does not say which.
+    /// A JSON patch operation failed or is unknown (HTTP 422). The real API server uses one generic message for both.
     #[error("{0}")]
     Unprocessable(String),
     /// A strategic merge patch cannot be merged (HTTP 500).
@@ -50,9 +50,10 @@ pub fn json_patch(live: &Value, patch: &Value) -> Result<Value, PatchError> {
     Ok(patched)
 }
 
-/// Adapts a JSON patch `copy`, `replace` or `test` that refers to a missing field, so that the field counts as null.
-/// The real API server does the same (`partialDoc.get` in `evanphx/json-patch`). Returns `None` for a `test` that
-/// expects null in a missing field, because that test passes and can be skipped.
+/// Rewrites a JSON patch operation so that it treats a missing field as null. Returns `None` if the operation can be
+/// skipped.
+///
+/// This matches the real API server (`partialDoc.get` in `evanphx/json-patch`).
 fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<PatchOperation> {
     use PatchOperation::{Add, Copy, Replace, Test};
     let is_missing = |path: &str| {
@@ -65,6 +66,7 @@ fn treat_missing_as_null(object: &Value, operation: PatchOperation) -> Option<Pa
     match operation {
         Copy(copy) if is_missing(copy.from.as_str()) => add(copy.path, Value::Null),
         Replace(replace) if is_missing(replace.path.as_str()) => add(replace.path, replace.value),
+        // A missing field counts as null, so this test passes.
         Test(test) if test.value.is_null() && is_missing(test.path.as_str()) => None,
         other => Some(other),
     }

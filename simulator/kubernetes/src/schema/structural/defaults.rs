@@ -1,6 +1,7 @@
 //! Fills in the default values from a CRD's schema, and drops nulls from fields that are not `nullable`.
 //!
-//! A field gets its default if it is missing or holds such a null. Fields inside a default value are defaulted too.
+//! A missing field gets its default. So does a null field that is not `nullable`. Defaults are also applied to the
+//! fields inside a default value.
 
 use serde_json::Value;
 

@@ -71,7 +71,7 @@ impl FieldError {
         Self { field: path.to_string(), kind, value, detail: detail.into() }
     }
 
-    /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
+    /// Creates an `Invalid value` error that shows `value` exactly as given, without JSON quoting.
     pub(super) fn invalid_verbatim(
         path: &FieldPath,
         value: String,

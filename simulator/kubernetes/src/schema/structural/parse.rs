@@ -18,11 +18,14 @@ use self::{
 };
 use super::schema::{AdditionalProperties, JsonType, Schema};
 
-/// Where a schema appears: at the root, as a field or list item (`Structure`), or in `allOf` and similar (`Limits`).
+/// The position of a schema within a CRD's `openAPIV3Schema`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SchemaNesting {
+    /// The top-level schema.
     Root,
+    /// The schema of a field or list item.
     Structure,
+    /// A schema inside `allOf`, `anyOf`, `oneOf` or `not`.
     Limits,
 }
 

@@ -1,7 +1,7 @@
 //! Removes fields that a CRD's schema does not declare. `metadata` is handled separately, in `object_meta`.
 //!
-//! An object marked `x-kubernetes-preserve-unknown-fields` keeps its undeclared fields. Pruning still continues inside
-//! that object's declared fields.
+//! An object marked `x-kubernetes-preserve-unknown-fields` keeps its undeclared fields. Its declared fields do not
+//! inherit the mark, so their contents are pruned as usual.
 
 use serde_json::Value;
 

@@ -42,7 +42,8 @@ pub(super) fn evaluate_cel_rules(
 struct RuleEvaluationContext<'a> {
     /// The schema whose `x-kubernetes-validations` rules are evaluated on the current value.
     rules: &'a Schema,
-    /// The schema that defines the value's type. In an `allOf` branch, this is the enclosing schema, not the branch.
+    /// The schema that defines the type of the value being validated. For a rule inside an `allOf`, this is the schema
+    /// that contains the `allOf`.
     types: &'a Schema,
     /// Whether the value is a whole Kubernetes object (top-level or embedded), so that rules can read its metadata.
     is_object: bool,

@@ -54,8 +54,9 @@ fn validate_value(
     outcome
 }
 
-/// Validates `value`, and reports its errors even if it equals `old`. Ratcheting is off only for `value` itself: errors
-/// inside its unchanged fields and items are still ignored.
+/// Validates `value` even if an update left it unchanged.
+///
+/// Its fields and list items are still subject to validation ratcheting: errors in the unchanged ones are ignored.
 fn validate_without_ratcheting(
     value: &Value,
     old: Option<&Value>,
@@ -188,7 +189,8 @@ fn check_combinators(
     }
 }
 
-/// Picks the failed `anyOf` or `oneOf` branch whose errors are reported: the first one that passed the most checks.
+/// Returns the results of the `anyOf` or `oneOf` branch that passed the most checks. On a tie, the first branch wins.
+/// When no branch matches, this branch's errors are reported.
 fn closest_matching_branch(outcomes: Vec<CheckResults>) -> CheckResults {
     let best = outcomes.into_iter().reduce(|a, b| if b.passed > a.passed { b } else { a });
     best.unwrap_or_default()

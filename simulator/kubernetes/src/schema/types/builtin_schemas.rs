@@ -1,7 +1,7 @@
 //! The OpenAPI schemas of the built-in kinds, recorded from a real API server.
 //!
-//! `simulator/tests/kubernetes/types.rs` extracts the schemas from Kubernetes' OpenAPI documents (Apache-2.0). Schema
-//! names and the document format are unchanged.
+//! The test `simulator/tests/kubernetes/types.rs` makes the recording from the server's OpenAPI documents (licensed
+//! under Apache-2.0). The recording keeps their format and schema names.
 
 use std::{collections::BTreeMap, sync::OnceLock};
 

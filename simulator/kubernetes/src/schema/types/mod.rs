@@ -22,8 +22,8 @@ pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// An empty object of this kind, as Go serializes it. To compute `managedFields` for a create, the new object is
-    /// compared with this one. Fields that this one already has, such as an empty `spec`, therefore get no owner.
+    /// The Go zero value of this kind, as JSON. For `managedFields`, a create counts as an update from this value. The
+    /// creator therefore does not own fields that the zero value already has, such as an empty `spec`.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
@@ -76,7 +76,8 @@ pub(super) struct TypeNode {
 /// The granularity at which a value is merged and owned in server-side apply.
 #[derive(Debug)]
 pub(super) enum MergeShape {
-    /// A value that has one owner and is replaced as a whole: an atomic map or list, or a scalar of unknown type.
+    /// A value that is owned and replaced as a whole. Used for atomic maps, atomic lists and scalars with no fixed
+    /// type.
     Leaf,
     Scalar(Scalar),
     /// A map or struct whose fields are owned individually.
@@ -122,9 +123,10 @@ pub(super) struct ListMapKey {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatchStrategy {
-    /// The field by which a patch matches list items (empty for a list of scalars). If `None`, the list is replaced.
+    /// The field that identifies list items when a patch is merged, such as `name`. `Some("")` means that the items are
+    /// scalars, matched by value. `None` means that a patch replaces the whole list.
     pub(super) merge_key: Option<String>,
-    /// Whether a patch's `$retainKeys` takes effect on this map or list item, deleting the fields that it omits.
+    /// Whether this map or list item supports the `$retainKeys` directive, which deletes all but the listed fields.
     pub(super) retain_keys: bool,
     /// For maps: whether a patch replaces the whole map.
     pub(super) replace: bool,
@@ -161,9 +163,10 @@ impl TypeNode {
         }
     }
 
-    /// Whether `field` is a property that the schema declares, as opposed to an arbitrary map key. This affects
-    /// ownership. Applying a map key makes the manager own the key itself. Applying a declared property that holds an
-    /// object makes the manager own only the fields inside that object.
+    /// Whether the schema declares `field` as a property, such as `spec`. False for a map key, such as a label name.
+    ///
+    /// The two are owned differently. A manager owns each map key that it applies. For a declared object, the manager
+    /// owns only the fields inside.
     pub(super) fn declares_field(&self, field: &str) -> bool {
         matches!(&self.shape, MergeShape::Map { fields, .. } if fields.contains_key(field))
     }

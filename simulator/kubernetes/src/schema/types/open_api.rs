@@ -68,9 +68,10 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
 }
 
-/// Converts an OpenAPI `schema` to a [`TypeNode`]. `open` is true if an ancestor of `schema` sets
-/// `x-kubernetes-preserve-unknown-fields`. Unknown fields are then allowed in `schema` too, because server-side apply
-/// extends that setting to all descendants. Pruning does not extend it.
+/// Converts an OpenAPI `schema` to a [`TypeNode`].
+///
+/// `preserve_unknown` is true if an ancestor of `schema` sets `x-kubernetes-preserve-unknown-fields`. Nested schemas
+/// inherit that setting for server-side apply, although they do not for pruning.
 fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
 }

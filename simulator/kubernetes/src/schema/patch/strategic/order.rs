@@ -32,9 +32,10 @@ fn item_key<'a>(item: &'a Value, key: &str) -> &'a Value {
     if key.is_empty() { item } else { item.get(key).unwrap_or(&Value::Null) }
 }
 
-/// Sorts `merged`, the list that resulted from applying the strategic merge patch `patch` to the list `live`. Items
-/// follow `order` (the `$setElementOrder` list) if it is set, and the order of `patch` otherwise. Any remaining items
-/// are placed between those, according to their position in `live`.
+/// Sorts the list `merged`, which is the result of applying `patch` to `live`.
+///
+/// Items are sorted by their position in `order`, the `$setElementOrder` list, which defaults to `patch`. Items that
+/// are not in that list are interleaved according to their position in `live`.
 pub(super) fn order_merged_items(
     merged: Vec<Value>,
     live: &[Value],

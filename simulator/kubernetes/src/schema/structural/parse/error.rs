@@ -9,8 +9,8 @@ pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The location of the error, such as `openAPIV3Schema.properties[spec].type`. The path starts at the schema,
-        /// not at the root of the CRD, because the part before the schema depends on the CRD's list of versions.
+        /// The location of the error within the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the
+        /// schema's own location in the CRD, which depends on the CRD's `spec.versions`.
         path: String,
         /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,
@@ -56,7 +56,7 @@ impl SchemaPath {
         FieldError::new(&self.0, ErrorKind::Invalid, value, detail).into()
     }
 
-    /// Creates an `Invalid` error whose value is printed verbatim rather than as JSON.
+    /// Creates an `Invalid value` error at this path that shows `value` exactly as given, without JSON quoting.
     pub(crate) fn invalid_verbatim(&self, value: String, detail: impl Into<String>) -> SchemaError {
         FieldError::invalid_verbatim(&self.0, value, detail).into()
     }
@@ -79,7 +79,8 @@ impl SchemaPath {
         SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
     }
 
-    /// Converts a validation error, such as one in a `default`, to a schema error. Prefixes its field with this path.
+    /// Converts `error` to a [`SchemaError`], prepending this path to the error's field path. Used when a value inside
+    /// the schema, such as a `default`, fails validation.
     pub(super) fn field_error_to_schema_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),

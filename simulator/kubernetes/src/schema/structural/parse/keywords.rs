@@ -1,4 +1,4 @@
-//! Parses the schema keywords whose values are not subschemas.
+//! Parses the schema keywords that contain no nested schema, such as `type`, `pattern` and `maximum`.
 
 use regex::Regex;
 use serde_json::{Map, Value};

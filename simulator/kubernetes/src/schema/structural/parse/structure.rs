@@ -9,8 +9,8 @@ use crate::schema::structural::{
     values,
 };
 
-/// JSON Schema keywords that are an error in a structural schema. A keyword that the API server does not know at all is
-/// not an error, because the server drops it while decoding the CRD.
+/// JSON Schema keywords that the API server recognizes but rejects in a CRD's schema. Unrecognized keywords are not
+/// listed, because the server silently drops them.
 const FORBIDDEN_KEYWORDS: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "patternProperties"];
 

@@ -62,7 +62,7 @@ pub(super) fn resource_to_cel(object: &Value, schema: &Schema) -> CelValue {
     to_cel_map(map)
 }
 
-/// Converts a JSON value. Without a schema, the CEL type is inferred from the JSON type.
+/// Converts a JSON value to a CEL value of the type that `schema` declares. Without a schema, uses the JSON type.
 pub(super) fn json_to_cel(value: &Value, schema: Option<&Schema>) -> CelValue {
     let kind = schema.and_then(|schema| schema.kind);
     match value {

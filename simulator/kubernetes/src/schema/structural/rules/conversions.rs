@@ -1,7 +1,7 @@
-//! CEL type names and conversion functions: `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`. A conversion also
-//! accepts a value that already has the target type, as CEL specifies.
+//! Implements CEL's type names and its functions `type`, `dyn`, `bool`, `int`, `duration` and `timestamp`.
 //!
-//! Invariants: a type name such as `int` evaluates to the value that `type` returns, so `type(1) == int` is true.
+//! As CEL specifies, a value can be converted to its own type, as in `int(1)`. Type names can be compared with the
+//! result of `type`, as in `type(1) == int`.
 
 #![expect(clippy::disallowed_types, reason = "the CEL library's API requires HashMap")]
 

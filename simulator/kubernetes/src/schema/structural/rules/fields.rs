@@ -10,8 +10,10 @@ use kube_cel::cel::{
 use super::cel_value;
 use crate::schema::structural::schema::{JsonType, Schema};
 
-/// The inferred type of a CEL expression, as its schema and a flag that is true for a whole Kubernetes object. Only
-/// `self`, `oldSelf` and those of their fields that have a schema get a type. Any other expression has `None`.
+/// The inferred type of a CEL expression: `(schema, is_resource)`, or `None` if the type is unknown. `is_resource` is
+/// true for a whole Kubernetes object.
+///
+/// Types are inferred only for `self`, `oldSelf` and their declared fields.
 type InferredType<'a> = Option<(&'a Schema, bool)>;
 
 /// Type-checks a CEL rule. `schema` describes the rule's `self` variable. `is_resource` is true if that variable holds

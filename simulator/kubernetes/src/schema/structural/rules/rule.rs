@@ -28,7 +28,7 @@ pub(crate) struct Rule {
     optional_old_self: bool,
     program: Program,
     uses_old_self: bool,
-    /// The rule's original entry in `x-kubernetes-validations`.
+    /// The JSON entry of `x-kubernetes-validations` from which this rule was parsed.
     source: Value,
 }
 
