@@ -138,8 +138,8 @@ fn rule_matches_port(rule: &Value, port: u16) -> bool {
     ports.is_empty() || ports.iter().any(covers)
 }
 
-fn is_in_cidr(ip: IpAddr, block: &str) -> bool {
-    let Some((network, length)) = block.split_once('/') else { return false };
+fn is_in_cidr(ip: IpAddr, cidr: &str) -> bool {
+    let Some((network, length)) = cidr.split_once('/') else { return false };
     let (Ok(network), Ok(length)) = (network.parse::<IpAddr>(), length.parse::<u32>()) else {
         return false;
     };

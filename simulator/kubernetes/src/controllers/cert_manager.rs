@@ -128,9 +128,9 @@ fn write_secret(
     cluster: &mut ControllerClient,
     certificate: &Value,
     secret: Option<&Value>,
-    (pair, authority): &(PemKeyPair, String),
+    (key_pair, ca_certificate): &(PemKeyPair, String),
 ) -> ApiResult {
-    let data = json!({"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": authority});
+    let data = json!({"tls.crt": key_pair.certificate, "tls.key": key_pair.key, "ca.crt": ca_certificate});
     if let Some(secret) = secret {
         let mut secret = secret.clone();
         secret["stringData"] = data;
@@ -150,11 +150,11 @@ fn write_secret(
 
 fn update_ready_condition(
     cluster: &mut ControllerClient,
-    kind: &Resource,
+    resource: &Resource,
     certificate: &Value,
-    signed: Result<(), String>,
+    signing_result: Result<(), String>,
 ) -> ApiResult {
-    let (status, reason, message) = match &signed {
+    let (status, reason, message) = match &signing_result {
         Ok(()) => ("True", "Ready", "Certificate is up to date and has not expired"),
         Err(why) => ("False", "DoesNotExist", why.as_str()),
     };
@@ -164,12 +164,12 @@ fn update_ready_condition(
     });
     let mut changed = certificate.clone();
     changed["status"] = json!({"conditions": [ready]});
-    if signed.is_ok() {
+    if signing_result.is_ok() {
         changed["status"]["observedGeneration"] = certificate["metadata"]["generation"].clone();
     }
     let previous_message = &certificate["status"]["conditions"][0]["message"];
-    if changed["status"]["conditions"][0]["message"] == *previous_message && signed.is_err() {
+    if changed["status"]["conditions"][0]["message"] == *previous_message && signing_result.is_err() {
         return Ok(());
     }
-    cluster.update_status(kind, changed).map(drop)
+    cluster.update_status(resource, changed).map(drop)
 }

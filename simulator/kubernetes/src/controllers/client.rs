@@ -38,16 +38,16 @@ pub struct ControllerClient<'a> {
 }
 
 impl<'a> ControllerClient<'a> {
-    /// Creates a client for a reconcile at `now`. `who` is the component's name in traces, `manager` its field manager.
+    /// Creates a client for a reconcile at `now`. `component_name` is the component's name in traces, `manager` its field manager.
     pub fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut EventRecorder,
-        notes: &'a mut Vec<TraceEntry>,
+        trace_entries: &'a mut Vec<TraceEntry>,
         now: Timestamp,
         manager: &'static str,
-        who: impl Into<String>,
+        component_name: impl Into<String>,
     ) -> Self {
-        Self { api, recorder, notes, now, manager, who: who.into() }
+        Self { api, recorder, notes: trace_entries, now, manager, who: component_name.into() }
     }
 
     /// Returns the time of this reconcile.
@@ -168,33 +168,33 @@ impl<'a> ControllerClient<'a> {
         self.update(resource, released)
     }
 
-    pub fn record_event(&mut self, about: &Value, reason: &str, message: &str) {
-        self.recorder.record(self.api, self.now, about, ("Normal", reason), message);
+    pub fn record_event(&mut self, involved_object: &Value, reason: &str, message: &str) {
+        self.recorder.record(self.api, self.now, involved_object, ("Normal", reason), message);
     }
 
-    pub fn record_warning(&mut self, about: &Value, reason: &str, message: &str) {
-        self.recorder.record(self.api, self.now, about, ("Warning", reason), message);
+    pub fn record_warning(&mut self, involved_object: &Value, reason: &str, message: &str) {
+        self.recorder.record(self.api, self.now, involved_object, ("Warning", reason), message);
     }
 
     pub fn record_container_event(
         &mut self,
         pod: &Value,
         container: &str,
-        (kind, reason): (&str, &str),
+        (event_type, reason): (&str, &str),
         message: &str,
     ) {
         let field = format!("spec.containers{{{container}}}");
-        self.recorder.record_for_field(self.api, self.now, pod, &field, (kind, reason), message);
+        self.recorder.record_for_field(self.api, self.now, pod, &field, (event_type, reason), message);
     }
 
-    pub fn trace(&mut self, what: impl Display) {
-        self.notes.push(TraceEntry { who: self.who.clone(), what: what.to_string() });
+    pub fn trace(&mut self, message: impl Display) {
+        self.notes.push(TraceEntry { who: self.who.clone(), what: message.to_string() });
     }
 
-    fn trace_result<T>(&mut self, about: &str, result: Result<T, ApiError>) -> Result<T, ApiError> {
+    fn trace_result<T>(&mut self, description: &str, result: Result<T, ApiError>) -> Result<T, ApiError> {
         match &result {
-            Ok(_) => self.trace(about),
-            Err(error) => self.trace(format_args!("{about}: {error}")),
+            Ok(_) => self.trace(description),
+            Err(error) => self.trace(format_args!("{description}: {error}")),
         }
         result
     }

@@ -69,32 +69,32 @@ impl EventRecorder {
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
-        about: &Value,
+        involved_object: &Value,
         type_and_reason: (&str, &str),
         message: &str,
     ) {
-        self.record_for_field(api, now, about, "", type_and_reason, message);
+        self.record_for_field(api, now, involved_object, "", type_and_reason, message);
     }
 
-    /// Records an Event about the part of an object at the field path `field`.
+    /// Records an Event about the part of an object at the field path `field_path`.
     pub fn record_for_field(
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
-        about: &Value,
-        field: &str,
-        (kind, reason): (&str, &str),
+        involved_object: &Value,
+        field_path: &str,
+        (event_type, reason): (&str, &str),
         message: &str,
     ) {
-        if !self.try_take_rate_limit_token(about.uid(), now) {
+        if !self.try_take_rate_limit_token(involved_object.uid(), now) {
             return;
         }
         self.prune_expired(now);
-        let key = [about.uid(), field, kind, reason, message].join("\n");
-        if self.increment_event_count(api, now, about, &key) {
+        let key = [involved_object.uid(), field_path, event_type, reason, message].join("\n");
+        if self.increment_event_count(api, now, involved_object, &key) {
             return;
         }
-        let event = self.build_event(now, about, field, (kind, reason), message);
+        let event = self.build_event(now, involved_object, field_path, (event_type, reason), message);
         let name = event.name().to_owned();
         // Failures to write an Event are ignored, as in client-go.
         if api.create(now, &self.component, &EVENTS, event).is_ok() {
@@ -127,11 +127,11 @@ impl EventRecorder {
         &mut self,
         api: &mut ApiServer,
         now: Timestamp,
-        about: &Value,
+        involved_object: &Value,
         key: &str,
     ) -> bool {
         let Some(known) = self.known.get_mut(key) else { return false };
-        let Some(event) = api.get(&EVENTS, event_namespace(about), &known.name) else {
+        let Some(event) = api.get(&EVENTS, event_namespace(involved_object), &known.name) else {
             return false;
         };
         known.count += 1;
@@ -153,20 +153,20 @@ impl EventRecorder {
     fn build_event(
         &mut self,
         now: Timestamp,
-        about: &Value,
+        involved_object: &Value,
         field: &str,
-        (kind, reason): (&str, &str),
+        (event_type, reason): (&str, &str),
         message: &str,
     ) -> Value {
         // The counter makes the names of Events with the same timestamp unique.
         self.written += 1;
         let unique = now.as_nanosecond() + i128::from(self.written);
         let mut involved = json!({
-            "apiVersion": about["apiVersion"], "kind": about["kind"], "name": about.name(),
-            "uid": about.uid(), "resourceVersion": about["metadata"]["resourceVersion"],
+            "apiVersion": involved_object["apiVersion"], "kind": involved_object["kind"], "name": involved_object.name(),
+            "uid": involved_object.uid(), "resourceVersion": involved_object["metadata"]["resourceVersion"],
         });
-        if !about.namespace().is_empty() {
-            involved["namespace"] = about.namespace().into();
+        if !involved_object.namespace().is_empty() {
+            involved["namespace"] = involved_object.namespace().into();
         }
         if !field.is_empty() {
             involved["fieldPath"] = field.into();
@@ -174,9 +174,9 @@ impl EventRecorder {
         let mut event = json!({
             "apiVersion": "v1", "kind": "Event",
             "metadata": {
-                "name": format!("{}.{unique:x}", about.name()), "namespace": event_namespace(about),
+                "name": format!("{}.{unique:x}", involved_object.name()), "namespace": event_namespace(involved_object),
             },
-            "involvedObject": involved, "type": kind, "reason": reason, "message": message,
+            "involvedObject": involved, "type": event_type, "reason": reason, "message": message,
             "reportingComponent": self.component, "reportingInstance": self.host,
         });
         match self.style {
@@ -208,8 +208,8 @@ fn format_micro_time(at: Timestamp) -> Value {
 }
 
 /// Returns the namespace for Events about an object, which is `default` if it is cluster-scoped.
-fn event_namespace(about: &Value) -> &str {
-    match about.namespace() {
+fn event_namespace(involved_object: &Value) -> &str {
+    match involved_object.namespace() {
         "" => "default",
         namespace => namespace,
     }

@@ -75,18 +75,18 @@ impl GarbageCollector {
     fn update_dependents_index(
         &mut self,
         change: &ObjectChange,
-        this: &ObjectKey,
+        dependent_key: &ObjectKey,
         owners: &[Owner],
     ) {
         let before = change.previous.as_ref().map(|previous| previous.owners());
         for owner in before.into_iter().flatten() {
             if let Some(keys) = self.dependents.get_mut(&owner.uid) {
-                keys.remove(this);
+                keys.remove(dependent_key);
             }
         }
         if !change.deleted {
             for owner in owners {
-                self.dependents.entry(owner.uid.clone()).or_default().insert(this.clone());
+                self.dependents.entry(owner.uid.clone()).or_default().insert(dependent_key.clone());
             }
         }
     }

@@ -115,12 +115,12 @@ impl RemainingNamespaceContent {
 fn update_conditions(
     cluster: &mut ControllerClient,
     name: &str,
-    left: &RemainingNamespaceContent,
+    remaining: &RemainingNamespaceContent,
 ) -> ApiResult {
     let Some(live) = cluster.get(&NAMESPACES, "", name) else { return Ok(()) };
     let now = timestamp_to_json(cluster.now());
     let known = live.items("/status/conditions");
-    let conditions = left.conditions().map(|(kind, holds, reason, message)| {
+    let conditions = remaining.conditions().map(|(kind, holds, reason, message)| {
         let status = if holds { "True" } else { "False" };
         let before = known.iter().find(|it| it["type"] == kind);
         let since = before.filter(|it| it["status"] == status);

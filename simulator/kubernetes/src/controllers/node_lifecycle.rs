@@ -226,8 +226,8 @@ fn is_no_execute(taint: &Value) -> bool {
 }
 
 /// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
-fn evict_pods_for_taints(cluster: &mut ControllerClient, name: &str) -> ApiResult<Requeue> {
-    let Some(node) = cluster.get(&NODES, "", name) else { return Ok(Requeue::No) };
+fn evict_pods_for_taints(cluster: &mut ControllerClient, node_name: &str) -> ApiResult<Requeue> {
+    let Some(node) = cluster.get(&NODES, "", node_name) else { return Ok(Requeue::No) };
     let taints: Vec<&Value> =
         node.items("/spec/taints").iter().filter(|taint| is_no_execute(taint)).collect();
     if taints.is_empty() {
@@ -235,7 +235,7 @@ fn evict_pods_for_taints(cluster: &mut ControllerClient, name: &str) -> ApiResul
     }
     let out_of_service = taints.iter().any(|taint| taint["key"] == OUT_OF_SERVICE_TAINT);
     let mut again = Requeue::No;
-    for pod in pods_on_node(cluster, name) {
+    for pod in pods_on_node(cluster, node_name) {
         if pod.is_terminating() {
             if out_of_service && !node.condition_is_true("Ready") {
                 force_delete_pod(cluster, &pod)?;

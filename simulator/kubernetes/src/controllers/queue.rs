@@ -74,12 +74,12 @@ impl<K> Default for DelayQueue<K> {
 }
 
 impl<K: Clone + Ord> DelayQueue<K> {
-    /// Queues `key` for `at`. A key that is already queued keeps the earlier time.
-    pub(crate) fn add(&mut self, key: K, at: Timestamp) {
-        if self.due.get(&key).is_none_or(|known| at < *known) {
+    /// Queues `key` for `due_at`. A key that is already queued keeps the earlier time.
+    pub(crate) fn add(&mut self, key: K, due_at: Timestamp) {
+        if self.due.get(&key).is_none_or(|known| due_at < *known) {
             self.cancel(&key);
-            self.order.insert((at, key.clone()));
-            self.due.insert(key, at);
+            self.order.insert((due_at, key.clone()));
+            self.due.insert(key, due_at);
         }
     }
 
@@ -102,9 +102,9 @@ impl<K: Clone + Ord> DelayQueue<K> {
 }
 
 impl WorkQueue {
-    /// Queues a reconcile of `key` at `at`, unless one is already queued for an earlier time.
-    pub fn add(&mut self, key: ObjectKey, at: Timestamp) {
-        self.changed.add(key, at);
+    /// Queues a reconcile of `key` at `due_at`, unless one is already queued for an earlier time.
+    pub fn add(&mut self, key: ObjectKey, due_at: Timestamp) {
+        self.changed.add(key, due_at);
     }
 
     /// Removes and returns the next key that is due at `now`.

@@ -16,8 +16,8 @@ pub struct DelayRange {
 
 impl DelayRange {
     #[must_use]
-    pub const fn millis(least: i64, most: i64) -> Self {
-        Self { least: SignedDuration::from_millis(least), most: SignedDuration::from_millis(most) }
+    pub const fn millis(min_millis: i64, max_millis: i64) -> Self {
+        Self { least: SignedDuration::from_millis(min_millis), most: SignedDuration::from_millis(max_millis) }
     }
 
     pub const NONE: Self = Self::millis(0, 0);

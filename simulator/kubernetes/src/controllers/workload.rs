@@ -21,15 +21,15 @@ const MAX_ACTIVE_PODS: i64 = 256;
 pub(super) fn owners_to_reconcile(
     change: &ObjectChange,
     api: &ApiServer,
-    owners: &Resource,
+    owner_resource: &Resource,
 ) -> Vec<ObjectKey> {
     let object = &change.object;
     let states = [Some(object), change.previous.as_ref()].into_iter().flatten();
-    let controllers = states.filter_map(|it| it.controller()).filter(|it| it.kind == owners.kind);
+    let controllers = states.filter_map(|it| it.controller()).filter(|it| it.kind == owner_resource.kind);
     let mut keys: Vec<ObjectKey> =
         controllers.map(|owner| ObjectKey::new(object.namespace(), &owner.name)).collect();
     if object.controller_uid().is_none() && !change.deleted {
-        let candidates = api.list(owners, Some(object.namespace()));
+        let candidates = api.list(owner_resource, Some(object.namespace()));
         let selecting = candidates.iter().filter(|owner| is_selected_by(object, owner));
         keys.extend(selecting.map(|owner| ObjectKey::from_object(owner)));
     }
@@ -43,13 +43,13 @@ fn is_selected_by(object: &Value, owner: &Value) -> bool {
 }
 
 /// Adopts the orphans among `candidates` that match the selector of `owner`, and releases dependents that no longer
-/// match. Returns the candidates that `owner` then controls. `prepare` edits each orphan before it is adopted.
+/// match. Returns the candidates that `owner` then controls. `before_adoption` edits each orphan before it is adopted.
 pub(super) fn claim_dependents(
     cluster: &mut ControllerClient,
     owner: &Value,
-    r: &Resource,
+    resource: &Resource,
     candidates: Vec<Arc<Value>>,
-    prepare: fn(&mut Value),
+    before_adoption: fn(&mut Value),
 ) -> ApiResult<Vec<Arc<Value>>> {
     let mut own = Vec::new();
     for object in candidates {
@@ -57,12 +57,12 @@ pub(super) fn claim_dependents(
         match (is_own, is_selected_by(&object, owner)) {
             (Some(true), true) => own.push(object),
             (Some(true), false) if !owner.is_terminating() => {
-                cluster.remove_owner_reference(r, &object, owner.uid())?;
+                cluster.remove_owner_reference(resource, &object, owner.uid())?;
             }
             (None, true) if !owner.is_terminating() && !object.is_terminating() => {
                 let mut orphan = (*object).clone();
-                prepare(&mut orphan);
-                own.push(cluster.adopt(r, &orphan, owner)?);
+                before_adoption(&mut orphan);
+                own.push(cluster.adopt(resource, &orphan, owner)?);
             }
             _ => {}
         }
@@ -95,10 +95,10 @@ pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,
     pod: &Value,
-    active: i64,
+    active_count: i64,
     missing_count: i64,
 ) -> ApiResult {
-    let allowed = missing_count.min(MAX_ACTIVE_PODS - active).max(0);
+    let allowed = missing_count.min(MAX_ACTIVE_PODS - active_count).max(0);
     let mut outcome = Ok(());
     if allowed < missing_count {
         let what =
@@ -146,16 +146,16 @@ pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Va
     result.map(drop)
 }
 
-/// Sorts pods into deletion order: unscheduled, then pending, then unready pods. Ties are broken by `preference`, then
+/// Sorts pods into deletion order: unscheduled, then pending, then unready pods. Ties are broken by `tie_breaker`, then
 /// by the time since a pod became ready, its restarts and its age.
-pub(super) fn sort_for_deletion<K: Ord>(list: &mut [Arc<Value>], preference: impl Fn(&Value) -> K) {
-    list.sort_by_cached_key(|pod| {
+pub(super) fn sort_for_deletion<K: Ord>(pods_to_sort: &mut [Arc<Value>], tie_breaker: impl Fn(&Value) -> K) {
+    pods_to_sort.sort_by_cached_key(|pod| {
         let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));
         let progress = (pods::node_name(pod).is_some(), phase, pods::is_ready(pod));
         let statuses = pod.items("/status/containerStatuses").iter();
         let restarts = statuses.map(|status| integer_at(status, "/restartCount")).max();
         let recency = Reverse((pods::available_at(pod, 0), restarts, pod.created_at()));
-        (progress, preference(pod), recency)
+        (progress, tie_breaker(pod), recency)
     });
 }
 
@@ -179,9 +179,9 @@ pub(super) fn set_status_counts(object: &mut Value, counts: &[(&str, i64)]) {
     }
 }
 
-/// Removes the condition of type `kind`, and appends `condition` if there is one.
-pub(super) fn replace_condition(object: &mut Value, kind: &str, condition: Option<Value>) {
-    let others = object.items("/status/conditions").iter().filter(|it| it["type"] != kind);
+/// Removes the condition of type `condition_type`, and appends `condition` if there is one.
+pub(super) fn replace_condition(object: &mut Value, condition_type: &str, condition: Option<Value>) {
+    let others = object.items("/status/conditions").iter().filter(|it| it["type"] != condition_type);
     let conditions: Vec<Value> = others.cloned().chain(condition).collect();
     let status = ensure_object_at(object, &["status"]);
     if conditions.is_empty() {
@@ -193,9 +193,9 @@ pub(super) fn replace_condition(object: &mut Value, kind: &str, condition: Optio
 
 /// Returns the hash suffix of a ControllerRevision's or ReplicaSet's name: FNV-1, written without vowels like all
 /// generated names.
-pub(super) fn template_hash(data: &Value, collisions: i64) -> String {
+pub(super) fn template_hash(data: &Value, collision_count: i64) -> String {
     const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-    let text = format!("{data}{collisions}");
+    let text = format!("{data}{collision_count}");
     let mix = |hash: u32, byte: u8| hash.wrapping_mul(0x0100_0193) ^ u32::from(byte);
     let letter = |digit: u8| char::from(HASH_ALPHABET[usize::from(digit) % HASH_ALPHABET.len()]);
     text.bytes().fold(0x811c_9dc5_u32, mix).to_string().bytes().map(letter).collect()

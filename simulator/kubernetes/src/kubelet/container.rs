@@ -127,10 +127,10 @@ impl ContainerWorker {
         code: i32,
         cause: TerminationCause,
         message: String,
-        at: Timestamp,
+        exited_at: Timestamp,
     ) {
         let ActualContainerState::Running { id, since } = self.state else { return };
-        let exit = ContainerExit { id, code, cause, message, started: since, finished: at };
+        let exit = ContainerExit { id, code, cause, message, started: since, finished: exited_at };
         self.state = ActualContainerState::Exited(exit);
         self.kill_at = None;
         self.terminate_at = None;
@@ -192,8 +192,8 @@ impl ContainerWorker {
         self.has_passed_probe(ProbeKind::Startup, id)
     }
 
-    fn has_passed_probe(&self, purpose: ProbeKind, id: ContainerId) -> bool {
-        let probe = self.probes.iter().find(|probe| probe.purpose == purpose);
+    fn has_passed_probe(&self, probe_kind: ProbeKind, id: ContainerId) -> bool {
+        let probe = self.probes.iter().find(|probe| probe.purpose == probe_kind);
         probe.is_none_or(|probe| probe.is_passing_for(id))
     }
 

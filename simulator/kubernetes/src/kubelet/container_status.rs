@@ -109,19 +109,19 @@ fn mount_status(mount: &Value) -> Value {
     status
 }
 
-fn terminated_state(ended: &ContainerExit) -> Value {
-    let reason = match ended.cause {
+fn terminated_state(exit: &ContainerExit) -> Value {
+    let reason = match exit.cause {
         TerminationCause::Lost => "Unknown",
         TerminationCause::OutOfMemory => "OOMKilled",
-        TerminationCause::Exited if ended.code == 0 => "Completed",
+        TerminationCause::Exited if exit.code == 0 => "Completed",
         TerminationCause::Exited => "Error",
     };
     let mut terminated = json!({
-        "exitCode": ended.code, "reason": reason, "containerID": format_container_id(ended.id),
-        "startedAt": timestamp_to_json(ended.started), "finishedAt": timestamp_to_json(ended.finished),
+        "exitCode": exit.code, "reason": reason, "containerID": format_container_id(exit.id),
+        "startedAt": timestamp_to_json(exit.started), "finishedAt": timestamp_to_json(exit.finished),
     });
-    if !ended.message.is_empty() {
-        terminated["message"] = ended.message.clone().into();
+    if !exit.message.is_empty() {
+        terminated["message"] = exit.message.clone().into();
     }
     json!({"terminated": terminated})
 }

@@ -9,9 +9,9 @@ pub use crate::compat::kubelet_content::*;
 
 /// Returns the decoded entries of a ConfigMap or Secret, by key.
 #[must_use]
-pub fn decode_entries(object: &Value) -> BTreeMap<String, Vec<u8>> {
-    let plain = object["kind"] == "ConfigMap";
-    let entries = |field: &str| object[field].as_object().into_iter().flatten();
+pub fn decode_entries(config_map_or_secret: &Value) -> BTreeMap<String, Vec<u8>> {
+    let plain = config_map_or_secret["kind"] == "ConfigMap";
+    let entries = |field: &str| config_map_or_secret[field].as_object().into_iter().flatten();
     let data = entries("data").filter_map(|(name, value)| {
         let bytes = if plain { value.as_str()?.as_bytes().to_vec() } else { decode_base64(value)? };
         Some((name.clone(), bytes))

@@ -187,17 +187,17 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
     ) -> bool {
         let mut busy = false;
         for observation in runtime.observe() {
             busy = true;
-            self.handle_runtime_event(api, runtime, notes, now, observation);
+            self.handle_runtime_event(api, runtime, trace_entries, now, observation);
         }
         while let Some(location) = self.syncs.pop(now) {
             busy = true;
-            self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
+            self.with_pod_worker(api, runtime, trace_entries, now, &location, |worker, context| {
                 worker.step(context);
             });
         }
@@ -229,7 +229,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
         node: &str,
         power: NodePowerState,
@@ -255,7 +255,7 @@ impl Kubelets {
             let location = PodLocation { node: node.to_owned(), pod_uid };
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
-                self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
+                self.with_pod_worker(api, runtime, trace_entries, now, &location, |worker, context| {
                     worker.abandon_probe_attempts();
                     if rebooted {
                         worker.handle_reboot(context);
@@ -267,7 +267,7 @@ impl Kubelets {
         if power.is_kubelet_running() {
             let kubelet = self.nodes.get_mut(node).expect("looked up above");
             for observation in std::mem::take(&mut kubelet.missed) {
-                self.handle_runtime_event(api, runtime, notes, now, observation);
+                self.handle_runtime_event(api, runtime, trace_entries, now, observation);
             }
             self.resync_node_pods(api, node, now);
         }
@@ -287,7 +287,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
         observation: RuntimeEvent,
     ) {
@@ -300,7 +300,7 @@ impl Kubelets {
             kubelet.missed.push(observation);
             return;
         }
-        self.with_pod_worker(api, runtime, notes, now, &location, |worker, context| {
+        self.with_pod_worker(api, runtime, trace_entries, now, &location, |worker, context| {
             match &observation {
                 RuntimeEvent::Exited { container, code, out_of_memory, at } => {
                     use TerminationCause::{Exited, OutOfMemory};
@@ -319,7 +319,7 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
         location: &PodLocation,
         work: impl FnOnce(&mut PodWorker, &mut PodContext),
@@ -330,7 +330,7 @@ impl Kubelets {
         }
         let who = format!("kubelet/{}", location.node);
         let mut cluster =
-            ControllerClient::new(api, &mut kubelet.recorder, notes, now, "kubelet", who);
+            ControllerClient::new(api, &mut kubelet.recorder, trace_entries, now, "kubelet", who);
         let mut context = PodContext {
             cluster: &mut cluster,
             runtime,
@@ -375,8 +375,8 @@ fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-fn last_heartbeat(now: Timestamp, phase: SignedDuration, period: SignedDuration) -> Timestamp {
+fn last_heartbeat(now: Timestamp, timer_offset: SignedDuration, period: SignedDuration) -> Timestamp {
     let period = period.as_nanos().max(1);
-    let since = (now.as_nanosecond() - phase.as_nanos()).rem_euclid(period);
+    let since = (now.as_nanosecond() - timer_offset.as_nanos()).rem_euclid(period);
     now - SignedDuration::from_nanos(i64::try_from(since).unwrap_or(0))
 }

@@ -163,7 +163,7 @@ impl PodWorker {
         }
     }
 
-    fn mount_volumes(&mut self, context: &mut PodContext, failures: u32) {
+    fn mount_volumes(&mut self, context: &mut PodContext, previous_failures: u32) {
         let pod = effective_pod(&self.pod, context.runtime);
         match volumes::resolve_volumes(context.cluster.api(), &pod, &self.addresses(context)) {
             Ok(volumes) => {
@@ -176,14 +176,14 @@ impl PodWorker {
                 if why.is_not_modelled() {
                     self.report_not_modelled(&why, context);
                 }
-                self.stage = PodStage::Mounting { failures: failures + 1 };
-                self.stage_at = Some(context.now() + mount_retry_delay(failures));
+                self.stage = PodStage::Mounting { failures: previous_failures + 1 };
+                self.stage_at = Some(context.now() + mount_retry_delay(previous_failures));
             }
         }
     }
 
-    pub(super) fn report_not_modelled(&self, what: &dyn Display, context: &mut PodContext) {
-        context.cluster.record_warning(&self.pod, NOT_MODELLED_REASON, &what.to_string());
+    pub(super) fn report_not_modelled(&self, message: &dyn Display, context: &mut PodContext) {
+        context.cluster.record_warning(&self.pod, NOT_MODELLED_REASON, &message.to_string());
     }
 
     fn create_sandbox(&mut self, context: &mut PodContext) {

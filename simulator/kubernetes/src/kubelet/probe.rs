@@ -90,9 +90,9 @@ impl ProbeSettings {
     /// Fails if the probe is not modelled or names an unknown port.
     pub fn from_container(
         container: &Value,
-        purpose: ProbeKind,
+        probe_kind: ProbeKind,
     ) -> Result<Option<Self>, UnsupportedSpec> {
-        let field = purpose.spec_field();
+        let field = probe_kind.spec_field();
         let spec = &container[field];
         if spec.is_null() {
             return Ok(None);
@@ -198,9 +198,9 @@ pub struct Probe {
 impl Probe {
     /// Creates a probe whose first attempt is due at `now`.
     #[must_use]
-    pub fn new(purpose: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
+    pub fn new(probe_kind: ProbeKind, settings: ProbeSettings, now: Timestamp) -> Self {
         Self {
-            purpose,
+            purpose: probe_kind,
             settings,
             next: now,
             in_flight: None,
@@ -231,9 +231,9 @@ impl Probe {
         }
     }
 
-    /// Tries to start a probe attempt with the ID `token`, and returns whether it started. The attempt must be due and
+    /// Tries to start a probe attempt with the ID `attempt_id`, and returns whether it started. The attempt must be due and
     /// the probe must be active. For example, a readiness probe is inactive until the startup probe has passed.
-    pub fn start_attempt(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
+    pub fn start_attempt(&mut self, target: ProbeTarget, attempt_id: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
         }
@@ -252,14 +252,14 @@ impl Probe {
         if self.on_hold || ending || early || !applies {
             return false;
         }
-        self.in_flight = Some(token);
+        self.in_flight = Some(attempt_id);
         true
     }
 
-    /// Records the result of the attempt with ID `token`. Returns `Some(true)` if the probe has just started passing,
+    /// Records the result of the attempt with ID `attempt_id`. Returns `Some(true)` if the probe has just started passing,
     /// `Some(false)` if it has just started failing, and otherwise `None`.
-    pub fn finish_attempt(&mut self, token: u64, success: bool) -> Option<bool> {
-        if self.in_flight != Some(token) {
+    pub fn finish_attempt(&mut self, attempt_id: u64, success: bool) -> Option<bool> {
+        if self.in_flight != Some(attempt_id) {
             return None;
         }
         self.in_flight = None;
@@ -278,10 +278,10 @@ impl Probe {
         changed.then_some(success)
     }
 
-    /// Whether the attempt with ID `token` is in flight.
+    /// Whether the attempt with ID `attempt_id` is in flight.
     #[must_use]
-    pub fn is_waiting_for(&self, token: u64) -> bool {
-        self.in_flight == Some(token)
+    pub fn is_waiting_for(&self, attempt_id: u64) -> bool {
+        self.in_flight == Some(attempt_id)
     }
 
     /// Discards the in-flight attempt, because its container is gone.
@@ -305,11 +305,11 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn probe(purpose: ProbeKind, spec: Value) -> Probe {
+    fn probe(probe_kind: ProbeKind, spec: Value) -> Probe {
         let mut container = json!({"ports": [{"name": "metrics", "containerPort": 2381}]});
-        container[purpose.spec_field()] = spec;
-        let settings = ProbeSettings::from_container(&container, purpose).unwrap().unwrap();
-        Probe::new(purpose, settings, timestamp_at(0))
+        container[probe_kind.spec_field()] = spec;
+        let settings = ProbeSettings::from_container(&container, probe_kind).unwrap().unwrap();
+        Probe::new(probe_kind, settings, timestamp_at(0))
     }
 
     fn target(container: u64, since: i64) -> ProbeTarget {

@@ -12,14 +12,14 @@ impl Kubelets {
         &mut self,
         api: &mut ApiServer,
         runtime: &mut dyn ContainerRuntime,
-        notes: &mut Vec<TraceEntry>,
+        trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
         node: &str,
     ) {
-        self.set_power(api, runtime, notes, now, node, NodePowerState::Off);
+        self.set_power(api, runtime, trace_entries, now, node, NodePowerState::Off);
         // Drain the runtime's events. Exits on this node are ignored, but those on others must be handled.
         for observation in runtime.observe() {
-            self.handle_runtime_event(api, runtime, notes, now, observation);
+            self.handle_runtime_event(api, runtime, trace_entries, now, observation);
         }
         let Some(kubelet) = self.nodes.remove(node) else { return };
         for (pod_uid, worker) in kubelet.pods {

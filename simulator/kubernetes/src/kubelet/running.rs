@@ -88,13 +88,13 @@ impl PodWorker {
         }
     }
 
-    fn restart_with_backoff(&mut self, index: usize, failed: Timestamp, context: &mut PodContext) {
+    fn restart_with_backoff(&mut self, index: usize, failed_at: Timestamp, context: &mut PodContext) {
         let now = context.now();
         let (namespace, name, uid) = (self.pod.namespace(), self.pod.name(), self.pod.uid());
         let full = format!("{name}_{namespace}({uid})");
         let container = &mut self.containers[index];
-        let Some(pause) = container.crash.delay_if_backing_off(failed, now) else {
-            container.crash.record_retry(failed, now);
+        let Some(pause) = container.crash.delay_if_backing_off(failed_at, now) else {
+            container.crash.record_retry(failed_at, now);
             container.start_at =
                 Some(context.time_after_random_delay(context.timings.container_start));
             return;
@@ -265,7 +265,7 @@ impl PodWorker {
         id: ContainerId,
         code: i32,
         cause: TerminationCause,
-        at: Timestamp,
+        exited_at: Timestamp,
         context: &mut PodContext,
     ) {
         let Some(index) = self.container_index(id) else { return };
@@ -280,7 +280,7 @@ impl PodWorker {
             key.0, key.1
         ));
         let was_stopping = container.stopping;
-        container.record_exit(code, cause, message, at);
+        container.record_exit(code, cause, message, exited_at);
         if was_stopping {
             container.update_reported_state(context.now());
             self.sync_at = Some(context.now());
@@ -293,18 +293,18 @@ impl PodWorker {
     pub(super) fn handle_probe_result(
         &mut self,
         id: ContainerId,
-        token: u64,
+        attempt_id: u64,
         result: &Result<u16, String>,
         context: &mut PodContext,
     ) {
         let Some(index) = self.container_index(id) else { return };
         let addresses = self.addresses(context);
         let container = &mut self.containers[index];
-        let waiting = container.probes.iter_mut().find(|probe| probe.is_waiting_for(token));
+        let waiting = container.probes.iter_mut().find(|probe| probe.is_waiting_for(attempt_id));
         let Some(probe) = waiting else { return };
         let purpose = probe.purpose;
         let success = matches!(result, Ok(200..400));
-        let verdict = probe.finish_attempt(token, success);
+        let verdict = probe.finish_attempt(attempt_id, success);
         if !success {
             let http = &probe.settings.http;
             let url = format!("http://{}:{}{}", addresses.pod_ip, http.port, http.path);
@@ -330,8 +330,8 @@ impl PodWorker {
         &mut self,
         index: usize,
         id: ContainerId,
-        purpose: ProbeKind,
-        grace: Option<i64>,
+        probe_kind: ProbeKind,
+        probe_grace_seconds: Option<i64>,
         context: &mut PodContext,
     ) {
         if self.is_terminating() {
@@ -341,9 +341,9 @@ impl PodWorker {
             Some("Never") => "",
             _ => ", will be restarted",
         };
-        let grace = grace.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
+        let grace = probe_grace_seconds.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
         let container = &mut self.containers[index];
-        let probe = purpose.event_name().to_lowercase();
+        let probe = probe_kind.event_name().to_lowercase();
         let message = format!("Container {} failed {probe} probe{again}", container.name);
         let until = context.now() + grace;
         terminate_container(context, &self.pod, (container, id), &message, until);
@@ -351,7 +351,7 @@ impl PodWorker {
 }
 
 /// Formats a duration as Go does: `10s`, `1m20s`, `5m0s`.
-fn format_go_duration(pause: SignedDuration) -> String {
-    let seconds = pause.as_secs();
+fn format_go_duration(duration: SignedDuration) -> String {
+    let seconds = duration.as_secs();
     if seconds < 60 { format!("{seconds}s") } else { format!("{}m{}s", seconds / 60, seconds % 60) }
 }

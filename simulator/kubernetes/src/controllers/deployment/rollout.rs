@@ -16,9 +16,9 @@ impl DeploymentSync<'_, '_> {
         if self.size(new) == size { self.scale_down_old_sets(new) } else { self.resize(new, size) }
     }
 
-    fn scale_down_old_sets(&mut self, new: usize) -> ApiResult {
+    fn scale_down_old_sets(&mut self, new_set_index: usize) -> ApiResult {
         // New pods that are not available yet use up `maxUnavailable`, so a broken template stops the rollout.
-        let starting = self.size(new) - self.available_pods(new);
+        let starting = self.size(new_set_index) - self.available_pods(new_set_index);
         let mut removable =
             self.sum_over_replica_sets("/spec/replicas") - self.spec.min_available - starting;
         if removable <= 0 {
@@ -40,8 +40,8 @@ impl DeploymentSync<'_, '_> {
         Ok(())
     }
 
-    fn scale_down_by(&mut self, index: usize, count: i64) -> ApiResult {
-        if count == 0 { Ok(()) } else { self.resize(index, self.size(index) - count) }
+    fn scale_down_by(&mut self, set_index: usize, count: i64) -> ApiResult {
+        if count == 0 { Ok(()) } else { self.resize(set_index, self.size(set_index) - count) }
     }
 
     /// Scales the old ReplicaSets to zero, and the new one up once all old pods have ended.
@@ -56,8 +56,8 @@ impl DeploymentSync<'_, '_> {
         self.resize(new, self.spec.replicas)
     }
 
-    fn may_have_running_pods(&self, index: usize) -> bool {
-        let set = &self.sets[index];
+    fn may_have_running_pods(&self, set_index: usize) -> bool {
+        let set = &self.sets[set_index];
         let all = self.cluster.list(&PODS, Some(set.namespace()));
         let mut own = all.iter().filter(|pod| pod.controller_uid() == Some(set.uid()));
         integer_at(set, "/status/observedGeneration") < set.generation()

@@ -79,14 +79,14 @@ impl DeploymentSync<'_, '_> {
         active.into_iter().zip(sizes).try_for_each(|(index, size)| self.resize(index, size))
     }
 
-    /// Returns a ReplicaSet's rounded size when the Deployment scales proportionally to a total of `allowed` pods.
-    fn proportional_size(&self, index: usize, allowed: i64) -> i64 {
+    /// Returns a ReplicaSet's rounded size when the Deployment scales proportionally to a total of `new_total` pods.
+    fn proportional_size(&self, index: usize, new_total: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);
         match before.unwrap_or_else(|| integer_at(&self.deployment, "/status/replicas")) {
             0 => self.size(index),
             before => {
-                (self.size(index).saturating_mul(allowed).saturating_add(before / 2)) / before
+                (self.size(index).saturating_mul(new_total).saturating_add(before / 2)) / before
             }
         }
     }

@@ -84,7 +84,7 @@ impl DeploymentSync<'_, '_> {
         deadline.map_or(Requeue::No, |at| Requeue::At(at + SignedDuration::from_secs(1)))
     }
 
-    fn update_progress(&mut self, before: &Value) {
+    fn update_progress(&mut self, previous_status: &Value) {
         if self.spec.progress_deadline.is_none() {
             return replace_condition(&mut self.deployment, PROGRESSING_CONDITION, None);
         }
@@ -102,7 +102,7 @@ impl DeploymentSync<'_, '_> {
         if self.is_complete() {
             let message = format!("{subject} has successfully progressed.");
             self.set_progress(ProgressingReason::NewReplicaSetAvailable, &message);
-        } else if has_progressed(before, status) {
+        } else if has_progressed(previous_status, status) {
             let message = format!("{subject} is progressing.");
             self.write_condition(
                 PROGRESSING_CONDITION,
@@ -151,18 +151,18 @@ impl DeploymentSync<'_, '_> {
         }
     }
 
-    fn has_progress_reason(&self, progress: ProgressingReason) -> bool {
+    fn has_progress_reason(&self, reason: ProgressingReason) -> bool {
         self.deployment
             .condition(PROGRESSING_CONDITION)
-            .is_some_and(|it| it["reason"] == reason_text(progress))
+            .is_some_and(|it| it["reason"] == reason_text(reason))
     }
 
-    pub(super) fn set_progress(&mut self, progress: ProgressingReason, message: &str) {
+    pub(super) fn set_progress(&mut self, reason: ProgressingReason, message: &str) {
         if self.spec.progress_deadline.is_some() {
             self.set_condition(
                 PROGRESSING_CONDITION,
-                progress.status(),
-                &reason_text(progress),
+                reason.status(),
+                &reason_text(reason),
                 message,
             );
         }
@@ -188,8 +188,8 @@ impl DeploymentSync<'_, '_> {
     }
 }
 
-fn reason_text(progress: ProgressingReason) -> String {
-    format!("{progress:?}")
+fn reason_text(reason: ProgressingReason) -> String {
+    format!("{reason:?}")
 }
 
 fn old_replicas(status: &Value) -> i64 {

@@ -102,10 +102,10 @@ fn delete_endpoints(cluster: &mut ControllerClient, key: &ObjectKey) -> ApiResul
     Ok(Requeue::No)
 }
 
-fn endpoint_labels(service: &Value, manager: (&str, &str)) -> Value {
+fn endpoint_labels(service: &Value, managed_by_label: (&str, &str)) -> Value {
     let inherited = service["metadata"]["labels"].as_object().cloned();
     let mut labels = Value::Object(inherited.unwrap_or_default());
-    labels[manager.0] = manager.1.into();
+    labels[managed_by_label.0] = managed_by_label.1.into();
     if service.text("/spec/clusterIP") == "None" {
         labels[HEADLESS_LABEL] = "".into();
     }

@@ -32,11 +32,11 @@ impl<S, E> Default for DelayedServiceTable<S, E> {
 }
 
 impl<S, E> DelayedServiceTable<S, E> {
-    /// Queues a change to a Service or EndpointSlice, which takes effect no earlier than `at`.
+    /// Queues a change to a Service or EndpointSlice, which takes effect no earlier than `visible_at`.
     pub(crate) fn enqueue_change(
         &mut self,
         change: &ObjectChange,
-        at: Timestamp,
+        visible_at: Timestamp,
         parse_service: fn(&Value) -> Option<S>,
         parse_slice: fn(&Value) -> Option<E>,
     ) {
@@ -46,7 +46,7 @@ impl<S, E> DelayedServiceTable<S, E> {
         } else {
             ServiceOrSliceUpdate::Slice(object.and_then(parse_slice))
         };
-        self.pending.push_back((at, ObjectKey::from_object(&change.object), update));
+        self.pending.push_back((visible_at, ObjectKey::from_object(&change.object), update));
     }
 
     pub(crate) fn apply_due_updates(&mut self, now: Timestamp) {

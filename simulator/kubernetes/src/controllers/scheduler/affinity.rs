@@ -91,8 +91,8 @@ pub(super) fn affinity_score(pod: &Value, node: &Value, placed: &[PodWithNode]) 
     by_node + near("podAffinity") - near("podAntiAffinity")
 }
 
-fn required_terms<'a>(pod: &'a Value, kind: &str) -> &'a [Value] {
-    pod["spec"]["affinity"][kind].items("/requiredDuringSchedulingIgnoredDuringExecution")
+fn required_terms<'a>(pod: &'a Value, affinity_field: &str) -> &'a [Value] {
+    pod["spec"]["affinity"][affinity_field].items("/requiredDuringSchedulingIgnoredDuringExecution")
 }
 
 /// Whether the affinity `term` of the pod `declared_by` selects the pod `other`, by namespace and labels.
@@ -105,7 +105,7 @@ fn term_selects_pod(term: &Value, declared_by: &Value, other: &Value) -> bool {
         && selects(&term["labelSelector"], &other["metadata"]["labels"])
 }
 
-fn in_same_topology_domain(term: &Value, one: &Value, other: &Value) -> bool {
+fn in_same_topology_domain(term: &Value, node: &Value, other_node: &Value) -> bool {
     let key = term.text("/topologyKey");
-    one.label(key).is_some() && one.label(key) == other.label(key)
+    node.label(key).is_some() && node.label(key) == other_node.label(key)
 }

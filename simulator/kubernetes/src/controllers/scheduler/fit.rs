@@ -116,7 +116,7 @@ pub(super) fn run_filters(
     pod: &Value,
     node: &Value,
     claims: &PodVolumeClaims,
-    near: &ScheduledPods,
+    scheduled: &ScheduledPods,
 ) -> Option<FilterFailure> {
     let unschedulable = json!({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"});
     let blocks = |taint: &Value| !tolerations::taint_allows_scheduling(pod, taint);
@@ -129,7 +129,7 @@ pub(super) fn run_filters(
     if !affinity::matches_node_affinity(pod, node) {
         return Some(FilterFailure::NodeAffinity);
     }
-    if let Some(failure) = check_resources(pod, node, near.on_node(node)) {
+    if let Some(failure) = check_resources(pod, node, scheduled.on_node(node)) {
         return Some(failure);
     }
     if !can_reach_volumes(cluster, node, claims) {
@@ -138,10 +138,10 @@ pub(super) fn run_filters(
     if !can_provision_volumes(node, claims) {
         return Some(FilterFailure::VolumeElsewhere);
     }
-    if !affinity::satisfies_pod_affinity(pod, node, near.placed) {
+    if !affinity::satisfies_pod_affinity(pod, node, scheduled.placed) {
         return Some(FilterFailure::PodAffinity);
     }
-    (!affinity::satisfies_anti_affinity(node, &near.conflicts))
+    (!affinity::satisfies_anti_affinity(node, &scheduled.conflicts))
         .then_some(FilterFailure::PodAntiAffinity)
 }
 
@@ -164,24 +164,24 @@ fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
     })
 }
 
-fn check_resources(pod: &Value, node: &Value, here: &[&PodWithNode]) -> Option<FilterFailure> {
+fn check_resources(pod: &Value, node: &Value, pods_on_node: &[&PodWithNode]) -> Option<FilterFailure> {
     let allocatable = &node["status"]["allocatable"];
     let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
-    if here.len() >= max_pods {
+    if pods_on_node.len() >= max_pods {
         return Some(FilterFailure::TooManyPods);
     }
     ["cpu", "memory"].into_iter().find_map(|what| {
         let requested = total_resource_request(pod, what);
-        let used: i128 = here.iter().map(|near| total_resource_request(&near.pod, what)).sum();
+        let used: i128 = pods_on_node.iter().map(|near| total_resource_request(&near.pod, what)).sum();
         let capacity = quantity::parse_quantity_as_nanos(allocatable[what].as_str()?)?;
         (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
     })
 }
 
-fn total_resource_request(pod: &Value, what: &str) -> i128 {
+fn total_resource_request(pod: &Value, resource_name: &str) -> i128 {
     let amount = |container: &Value| {
         let resources = &container["resources"];
-        let amounts = [&resources["requests"][what], &resources["limits"][what]];
+        let amounts = [&resources["requests"][resource_name], &resources["limits"][resource_name]];
         let text = amounts.into_iter().find_map(Value::as_str)?;
         quantity::parse_quantity_as_nanos(text)
     };

@@ -31,13 +31,13 @@ pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &s
 
 /// Returns the owner references that the PVC `claim` must have under the StatefulSet's retention policy, or `None` if
 /// no update is needed. The last three arguments describe the PVC's pod. `pod_uid` is empty if the pod does not exist
-/// yet. `in_range` is false if the pod is being removed by a scale-down.
+/// yet. `in_ordinal_range` is false if the pod is being removed by a scale-down.
 pub(super) fn updated_pvc_owner_references(
     claim: &Value,
     set: &Value,
     pod_name: &str,
     pod_uid: &str,
-    in_range: bool,
+    in_ordinal_range: bool,
 ) -> Option<Vec<Value>> {
     let retention = PvcRetentionPolicy::from_set(set);
     if has_stale_owner(claim, STATEFUL_SET_KIND, set.name(), set.uid())
@@ -51,7 +51,7 @@ pub(super) fn updated_pvc_owner_references(
     let is_other = |owner: &Owner| !is_owner_this_set_or_pod(owner, set, pod_name);
     let may_delete = retention.delete_with_set || retention.delete_when_scaled;
     let has_other_controller = may_delete && owners.iter().any(|it| it.controller && is_other(it));
-    let want_pod = !has_other_controller && retention.delete_when_scaled && !in_range;
+    let want_pod = !has_other_controller && retention.delete_when_scaled && !in_ordinal_range;
     let want_set = !has_other_controller && retention.delete_with_set && !want_pod;
     let own_uids = [set.uid(), pod_uid];
     let weak = owners.iter().any(|it| own_uids.contains(&it.uid.as_str()) && !it.controller);
@@ -79,12 +79,12 @@ fn is_owner_this_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool 
         || owner_refers_to(owner, POD_KIND, pod_name)
 }
 
-fn owner_refers_to(owner: &Owner, kind: (&str, &str), name: &str) -> bool {
-    owner.api_version == kind.0 && owner.kind == kind.1 && owner.name == name
+fn owner_refers_to(owner: &Owner, version_and_kind: (&str, &str), name: &str) -> bool {
+    owner.api_version == version_and_kind.0 && owner.kind == version_and_kind.1 && owner.name == name
 }
 
-fn has_stale_owner(claim: &Value, kind: (&str, &str), name: &str, uid: &str) -> bool {
-    let owner = claim.owners().into_iter().find(|owner| owner_refers_to(owner, kind, name));
+fn has_stale_owner(claim: &Value, version_and_kind: (&str, &str), name: &str, uid: &str) -> bool {
+    let owner = claim.owners().into_iter().find(|owner| owner_refers_to(owner, version_and_kind, name));
     owner.is_some_and(|owner| owner.uid != uid)
 }
 

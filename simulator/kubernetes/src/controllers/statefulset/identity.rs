@@ -12,8 +12,8 @@ pub(super) const POD_INDEX_LABEL: &str = "apps.kubernetes.io/pod-index";
 pub(super) const REVISION_LABEL: &str = "controller-revision-hash";
 
 /// Parses the ordinal from a pod name of the form `<set>-<ordinal>`.
-pub(super) fn parse_ordinal(set: &str, pod: &str) -> Option<i64> {
-    let digits = pod.strip_prefix(set)?.strip_prefix('-')?;
+pub(super) fn parse_ordinal(set_name: &str, pod_name: &str) -> Option<i64> {
+    let digits = pod_name.strip_prefix(set_name)?.strip_prefix('-')?;
     let number = digits.chars().all(|digit| digit.is_ascii_digit());
     number.then(|| digits.parse().ok()).flatten()
 }

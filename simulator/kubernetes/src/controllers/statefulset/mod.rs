@@ -286,7 +286,7 @@ fn apply_claim_retention(
 fn update_status(
     cluster: &mut ControllerClient,
     state: &StatefulSetSyncContext,
-    replaced: bool,
+    deleted_outdated_pod: bool,
 ) -> ApiResult {
     let StatefulSetSyncContext { set, spec, revisions, pods } = state;
     let counted = pods.replicas.values().chain(pods.condemned.iter().map(|(_, pod)| pod));
@@ -297,7 +297,7 @@ fn update_status(
     };
     let now = cluster.now();
     let status =
-        status::compute_status(set, spec, &names, counted.map(|pod| &**pod), replaced, now);
+        status::compute_status(set, spec, &names, counted.map(|pod| &**pod), deleted_outdated_pod, now);
     if !status::status_needs_update(&set["status"], &status) {
         return Ok(());
     }

@@ -84,14 +84,14 @@ pub(super) struct StatefulSetPods {
 
 impl StatefulSetPods {
     pub(super) fn partition_by_ordinal_range(
-        set: &str,
+        set_name: &str,
         spec: &StatefulSetSpec,
         pods: &[Arc<Value>],
     ) -> Self {
         let mut replicas = BTreeMap::new();
         let mut condemned = Vec::new();
         for pod in pods {
-            match identity::parse_ordinal(set, pod.name()) {
+            match identity::parse_ordinal(set_name, pod.name()) {
                 Some(ordinal) if spec.contains_ordinal(ordinal) => {
                     replicas.insert(ordinal, Arc::clone(pod));
                 }
@@ -104,20 +104,20 @@ impl StatefulSetPods {
     }
 }
 
-/// Returns the pod and PVC actions that a StatefulSet needs next. `stale` lists the ordinals whose PVC is still owned
+/// Returns the pod and PVC actions that a StatefulSet needs next. `stale_pvc_ordinals` lists the ordinals whose PVC is still owned
 /// by a deleted pod. Such a PVC will be garbage collected, so its ordinal gets no new pod until the PVC is gone.
 pub(super) fn plan_stateful_set_actions(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     update_revision: &str,
-    stale: &BTreeSet<i64>,
+    stale_pvc_ordinals: &BTreeSet<i64>,
     now: Timestamp,
 ) -> Vec<StatefulSetAction> {
     if spec.deleting {
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(spec, pods, stale, now, &mut steps) == NextPodDecision::Wait {
+    if plan_replicas(spec, pods, stale_pvc_ordinals, now, &mut steps) == NextPodDecision::Wait {
         return steps;
     }
     let condemned = pods.condemned.iter();
@@ -141,13 +141,13 @@ enum NextPodDecision {
 fn plan_replicas(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
-    stale: &BTreeSet<i64>,
+    stale_pvc_ordinals: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
 ) -> NextPodDecision {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale.contains(&ordinal) => NextPodDecision::Wait,
+            None if stale_pvc_ordinals.contains(&ordinal) => NextPodDecision::Wait,
             None => {
                 steps.push(StatefulSetAction::Create(ordinal));
                 NextPodDecision::Wait

@@ -17,7 +17,7 @@ pub(super) fn compute_status<'a>(
     spec: &StatefulSetSpec,
     revisions: &RevisionStatusFields,
     pods: impl Iterator<Item = &'a Value>,
-    replaced: bool,
+    deleted_outdated_pod: bool,
     now: Timestamp,
 ) -> Value {
     let (mut replicas, mut ready, mut available, mut current, mut updated) = (0, 0, 0, 0, 0);
@@ -33,7 +33,7 @@ pub(super) fn compute_status<'a>(
             updated += i64::from(revision == revisions.update);
         }
     }
-    if replaced {
+    if deleted_outdated_pod {
         current -= 1;
     }
     let mut current_revision = revisions.current;

@@ -68,8 +68,8 @@ impl Controller for VolumeProtectionController {
     }
 }
 
-fn is_in_use(cluster: &ControllerClient, object: &Value, volume: bool) -> bool {
-    if volume {
+fn is_in_use(cluster: &ControllerClient, object: &Value, is_persistent_volume: bool) -> bool {
+    if is_persistent_volume {
         return object.text("/status/phase") == "Bound";
     }
     cluster.list(&PODS, Some(object.namespace())).iter().any(|pod| {
