@@ -175,8 +175,8 @@ impl Meta for Value {
 
 /// Formats a time as a Kubernetes timestamp: RFC 3339 in whole seconds.
 #[must_use]
-pub fn timestamp_to_json(at: Timestamp) -> Value {
-    at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
+pub fn timestamp_to_json(time: Timestamp) -> Value {
+    time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string().into()
 }
 
 #[must_use]

@@ -49,9 +49,9 @@ pub struct Proxy {
 
 impl Proxy {
     /// Queues a change to a Service or EndpointSlice. Routing reflects the change from `effective_at` onwards.
-    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, at: Timestamp) {
+    pub fn queue_change(&mut self, change: &ObjectChange, now: Timestamp, effective_at: Timestamp) {
         self.table.apply_due_updates(now);
-        self.table.enqueue_change(change, at, parse_service, parse_endpoint_slice);
+        self.table.enqueue_change(change, effective_at, parse_service, parse_endpoint_slice);
     }
 
     pub fn route(&mut self, ip: IpAddr, port: u16, now: Timestamp) -> Route {

@@ -30,10 +30,10 @@ impl Clock {
         self.start.elapsed()
     }
 
-    /// Converts `at` to a tokio `Instant`. Times before the clock's start map to the start.
+    /// Converts `time` to a tokio `Instant`. Times before the clock's start map to the start.
     #[must_use]
-    pub fn instant_of(&self, at: Timestamp) -> Instant {
-        let since = at.duration_since(self.epoch);
+    pub fn instant_of(&self, time: Timestamp) -> Instant {
+        let since = time.duration_since(self.epoch);
         self.start + Duration::try_from(since).unwrap_or(Duration::ZERO)
     }
 }

@@ -101,7 +101,7 @@ pub trait Net: Send + Sync {
     fn spawn(&self, host: HostId, task: BoxFuture<()>);
 
     /// Kills the host, which immediately ends all its tasks and connections. To restart the host, call [`Net::spawn`].
-    fn kill(&self, host: HostId, death: KillMode);
+    fn kill(&self, host: HostId, mode: KillMode);
 
     /// Pauses a host like `SIGSTOP`: its kernel still accepts connections, but its tasks do not run.
     fn pause(&self, host: HostId);
@@ -117,7 +117,7 @@ pub trait Net: Send + Sync {
 
     /// Installs a firewall that filters new connections. A blocked connection attempt gets no response. The default
     /// implementation does nothing.
-    fn set_guard(&self, _guard: ConnectionFilter) {}
+    fn set_guard(&self, _filter: ConnectionFilter) {}
 
     /// Returns the bandwidth of a connection in bytes per second. Used only to compute how long the transfer of a large
     /// etcd snapshot takes.
@@ -130,7 +130,7 @@ pub trait Net: Send + Sync {
     ///
     /// End the period at least five seconds before the next fault. Otherwise the members may notice the fault up to
     /// five seconds late.
-    fn rest(&self, _rests: bool) {}
+    fn rest(&self, _fault_free: bool) {}
 
     /// Whether the network is in a fault-free period, started with [`Net::rest`]. Simulated etcd members may then skip
     /// heartbeats to save CPU time.

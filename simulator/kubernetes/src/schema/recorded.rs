@@ -63,38 +63,38 @@ fn without_server_metadata(object: &Value) -> Value {
     object
 }
 
-fn collect_differences(found: &Value, expected: &Value, path: &str, all: &mut Vec<String>) {
+fn collect_differences(found: &Value, expected: &Value, path: &str, differences: &mut Vec<String>) {
     match (found, expected) {
         (Value::Object(a), Value::Object(b)) => {
             for name in a.keys().chain(b.keys().filter(|name| !a.contains_key(*name))) {
                 let path = format!("{path}/{name}");
                 match (a.get(name), b.get(name)) {
-                    (Some(a), Some(b)) => collect_differences(a, b, &path, all),
-                    (Some(a), None) => all.push(format!("{path}: unexpected {a}")),
-                    (_, b) => all.push(format!("{path}: missing {}", b.unwrap())),
+                    (Some(a), Some(b)) => collect_differences(a, b, &path, differences),
+                    (Some(a), None) => differences.push(format!("{path}: unexpected {a}")),
+                    (_, b) => differences.push(format!("{path}: missing {}", b.unwrap())),
                 }
             }
         }
         (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
             for (i, (a, b)) in a.iter().zip(b).enumerate() {
-                collect_differences(a, b, &format!("{path}/{i}"), all);
+                collect_differences(a, b, &format!("{path}/{i}"), differences);
             }
         }
         (Value::Array(a), Value::Array(b)) => {
             let unexpected = a.iter().filter(|item| !b.contains(item));
-            all.extend(unexpected.map(|item| format!("{path}: unexpected {item}")));
+            differences.extend(unexpected.map(|item| format!("{path}: unexpected {item}")));
             let missing = b.iter().filter(|item| !a.contains(item));
-            all.extend(missing.map(|item| format!("{path}: missing {item}")));
+            differences.extend(missing.map(|item| format!("{path}: missing {item}")));
         }
-        (a, b) if a != b => all.push(format!("{path}: {a} instead of {b}")),
+        (a, b) if a != b => differences.push(format!("{path}: {a} instead of {b}")),
         _ => {}
     }
 }
 
-fn assert_json_equal(found: &Value, expected: &Value, what: &str) {
+fn assert_json_equal(found: &Value, expected: &Value, step_label: &str) {
     let mut all = Vec::new();
     collect_differences(found, expected, "", &mut all);
-    assert!(all.is_empty(), "{what}:\n{}", all.join("\n"));
+    assert!(all.is_empty(), "{step_label}:\n{}", all.join("\n"));
 }
 
 fn replay_recorded_scenario(scenario: &Value) {
@@ -104,7 +104,7 @@ fn replay_recorded_scenario(scenario: &Value) {
     let api_version = scenario["apiVersion"].as_str().unwrap();
     let mut before: Option<Value> = None;
     for (i, step) in scenario["steps"].as_array().unwrap().iter().enumerate() {
-        let what = format!("{} step {i}: {} by {}", scenario["name"], step["op"], step["manager"]);
+        let step_label = format!("{} step {i}: {} by {}", scenario["name"], step["op"], step["manager"]);
         let expected = step.get("result");
         // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
@@ -116,7 +116,7 @@ fn replay_recorded_scenario(scenario: &Value) {
                 (Ok(found), Some(expected)) => {
                     let settled =
                         expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
-                    assert_same_managed_fields(&settled, expected, &what);
+                    assert_same_managed_fields(&settled, expected, &step_label);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
                         structure.prune(&mut found);
@@ -125,23 +125,23 @@ fn replay_recorded_scenario(scenario: &Value) {
                             // The status endpoint ignores `spec`; the API server enforces that, not `apply`.
                             found["spec"] = expected["spec"].clone();
                         }
-                        assert_json_equal(&found, &without_server_metadata(expected), &what);
+                        assert_json_equal(&found, &without_server_metadata(expected), &step_label);
                     }
                 }
                 (Err(error), None) => {
                     let expected = step["error"].as_str().unwrap();
                     let (_, expected) =
                         expected.split_once("Kind=Gadget): ").unwrap_or(("", expected));
-                    assert_eq!(error.to_string(), expected, "{what}");
+                    assert_eq!(error.to_string(), expected, "{step_label}");
                 }
                 // A configuration that type-checks may still be rejected by validation.
-                (Ok(_), None) => assert_ne!(step["code"], 409, "{what}"),
-                (result, _) => panic!("{what}: {result:?}"),
+                (Ok(_), None) => assert_ne!(step["code"], 409, "{step_label}"),
+                (result, _) => panic!("{step_label}: {result:?}"),
             }
         } else {
-            assert_patch_result(before.as_ref(), step, &schema, &what);
+            assert_patch_result(before.as_ref(), step, &schema, &step_label);
             if let Some(expected) = expected {
-                assert_tracked_update(before.as_ref(), expected, &manager, &schema, &what);
+                assert_tracked_update(before.as_ref(), expected, &manager, &schema, &step_label);
             }
         }
         before = expected.cloned().or(before);
@@ -164,9 +164,9 @@ fn expected_with_simulated_managed_fields(
     settled
 }
 
-fn assert_same_managed_fields(found: &Value, expected: &Value, what: &str) {
+fn assert_same_managed_fields(found: &Value, expected: &Value, step_label: &str) {
     let entries = |object: &Value| object["metadata"]["managedFields"].clone();
-    assert_json_equal(&entries(found), &entries(expected), what);
+    assert_json_equal(&entries(found), &entries(expected), step_label);
 }
 
 fn assert_tracked_update(
@@ -174,7 +174,7 @@ fn assert_tracked_update(
     after: &Value,
     manager: &Manager,
     schema: &TypeSchema,
-    what: &str,
+    step_label: &str,
 ) {
     let mut new = after.clone();
     new["metadata"].as_object_mut().unwrap().remove("managedFields");
@@ -185,7 +185,7 @@ fn assert_tracked_update(
         drop_admission_fields(&mut new);
     }
     let found = track_update(before, &new, manager, schema);
-    assert_same_managed_fields(&found, after, what);
+    assert_same_managed_fields(&found, after, step_label);
 }
 
 /// Removes the fields that a real API server adds to a new object through admission plugins and IP allocation. The
@@ -203,7 +203,7 @@ fn drop_admission_fields(object: &mut Value) {
     parent.retain(|name, _| !added.contains(&name.as_str()));
 }
 
-fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema, what: &str) {
+fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema, step_label: &str) {
     let (Some(before), Some(patch)) = (before, step.get("body")) else { return };
     let result = match step["op"].as_str().unwrap() {
         "merge" => Ok(merge_patch(before, patch)),
@@ -215,10 +215,10 @@ fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema
             let (found, expected) =
                 (without_server_metadata(&found), without_server_metadata(expected));
             // Ignore the defaults that the real server added; patching does not apply defaults.
-            assert_json_equal(&found, &keep_fields_present_in(&expected, &found), what);
+            assert_json_equal(&found, &keep_fields_present_in(&expected, &found), step_label);
         }
-        (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{what}"),
-        (result, _) => panic!("{what}: {result:?}"),
+        (Err(error), None) => assert_eq!(error.to_string(), step["error"], "{step_label}"),
+        (result, _) => panic!("{step_label}: {result:?}"),
     }
 }
 

@@ -94,8 +94,8 @@ impl LoopbackNet {
         Self { shared: Arc::new(shared) }
     }
 
-    fn record_trace(&self, what: fmt::Arguments<'_>) {
-        self.shared.trace.record("net", what);
+    fn record_trace(&self, message: fmt::Arguments<'_>) {
+        self.shared.trace.record("net", message);
     }
 
     fn describe_link(&self, from: HostId, to: HostId) -> String {
@@ -165,17 +165,17 @@ impl Net for LoopbackNet {
         self.shared.hosts.register_task(host, self.shared.runtime.spawn(root).abort_handle());
     }
 
-    fn kill(&self, host: HostId, death: KillMode) {
+    fn kill(&self, host: HostId, mode: KillMode) {
         if self.shared.hosts.is_removed(host) {
             return;
         }
-        if death == KillMode::Node {
+        if mode == KillMode::Node {
             self.shared.faults.send_if_modified(|faults| faults.lost.insert(host));
             self.shared.links.stop_reads_from(host);
         }
         self.shared.hosts.abort_tasks_of_killed_host(host);
         self.shared.links.close_host_sockets(host);
-        self.record_trace(format_args!("{death:?} of {} died", self.shared.hosts.name(host)));
+        self.record_trace(format_args!("{mode:?} of {} died", self.shared.hosts.name(host)));
     }
 
     fn pause(&self, host: HostId) {
@@ -255,7 +255,7 @@ impl NetworkFaults {
 
 /// Returns the pool of host IPs: 10,000 consecutive addresses from `127.<second_octet>.0.10`. That is more than any
 /// simulation on one machine needs.
-fn host_addresses(range: u8) -> impl Iterator<Item = Ipv4Addr> {
-    let first = u32::from(Ipv4Addr::new(127, range, 0, 10));
+fn host_addresses(second_octet: u8) -> impl Iterator<Item = Ipv4Addr> {
+    let first = u32::from(Ipv4Addr::new(127, second_octet, 0, 10));
     (0..10_000).map(move |index| Ipv4Addr::from(first + index))
 }

@@ -184,12 +184,12 @@ pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 /// Wraps a real TCP stream so that simulated faults affect it. The stream belongs to the host `boot.host`. `peer` is
 /// the remote host, or `None` if the remote end is outside this network.
 pub(super) fn wrap_stream(
-    shared: Arc<LoopbackNetState>,
+    network: Arc<LoopbackNetState>,
     boot: Boot,
     peer: Option<HostId>,
     stream: TcpStream,
 ) -> LoopbackStream {
-    LoopbackStream(TrackedSocket::new(shared, boot, peer, stream))
+    LoopbackStream(TrackedSocket::new(network, boot, peer, stream))
 }
 
 impl LoopbackStream {

@@ -141,13 +141,13 @@ impl FieldDiffBuilder {
         element: &PathElement,
         old: &[Value],
         new: &[Value],
-        item: &TypeNode,
+        item_type: &TypeNode,
     ) {
         let mut path = self.path.clone();
         path.push(element.clone());
         match (old, new) {
             ([] | [_], [] | [_]) => {
-                self.visit_child(element.clone(), old.first(), new.first(), item)
+                self.visit_child(element.clone(), old.first(), new.first(), item_type)
             }
             ([_, _, ..], [_, _, ..]) => {
                 if !json_equal(&Value::from(old), &Value::from(new)) {
@@ -156,13 +156,13 @@ impl FieldDiffBuilder {
             }
             ([_, _, ..], _) => {
                 if let Some(new) = new.first() {
-                    self.visit_child(element.clone(), None, Some(new), item);
+                    self.visit_child(element.clone(), None, Some(new), item_type);
                 }
                 self.comparison.removed.insert(&path);
             }
             (_, [_, _, ..]) => {
                 if let Some(old) = old.first() {
-                    self.visit_child(element.clone(), Some(old), None, item);
+                    self.visit_child(element.clone(), Some(old), None, item_type);
                 }
                 self.comparison.added.insert(&path);
             }

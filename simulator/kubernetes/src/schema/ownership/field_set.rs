@@ -98,10 +98,10 @@ impl FieldSet {
         &self,
         other: &Self,
         member: bool,
-        child: impl Fn(&Self, Option<&Self>) -> Option<Self>,
+        combine_child: impl Fn(&Self, Option<&Self>) -> Option<Self>,
     ) -> Self {
         let children = self.children.iter().filter_map(|(element, mine)| {
-            let combined = child(mine, other.children.get(element))?;
+            let combined = combine_child(mine, other.children.get(element))?;
             (!combined.is_empty()).then(|| (element.clone(), combined))
         });
         Self { member, children: children.collect() }

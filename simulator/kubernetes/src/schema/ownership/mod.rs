@@ -173,21 +173,21 @@ fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> M
 /// Builds the initial `managedFields` for a `live` object that has none. The object's existing fields are assigned to a
 /// placeholder manager named `before-first-apply`.
 fn owners_before_first_apply(
-    empty: &Value,
+    zero_object: &Value,
     live: &Value,
     manager: &Manager,
     schema: &TypeSchema,
 ) -> ManagedFields {
     let earlier = Manager { name: "before-first-apply".to_owned(), ..manager.clone() };
     let mut managers = ManagedFields::new();
-    update::record_update_ownership(&mut managers, empty, live, &earlier, schema);
+    update::record_update_ownership(&mut managers, zero_object, live, &earlier, schema);
     managers
 }
 
-fn zero_object_of_kind(schema: &TypeSchema, like: &Value) -> Value {
+fn zero_object_of_kind(schema: &TypeSchema, type_meta_source: &Value) -> Value {
     let mut empty = schema.zero.clone();
     for name in ["apiVersion", "kind"] {
-        if let (Some(value), Some(object)) = (like.get(name), empty.as_object_mut()) {
+        if let (Some(value), Some(object)) = (type_meta_source.get(name), empty.as_object_mut()) {
             object.insert(name.to_owned(), value.clone());
         }
     }

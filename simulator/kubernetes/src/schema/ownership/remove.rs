@@ -12,21 +12,21 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-pub(super) fn remove_field_set(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+pub(super) fn remove_field_set(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     match traversal_kind(node, Some(value)) {
-        TraversalKind::Map => remove_map_fields(value, gone, node),
-        TraversalKind::List => remove_items(value, gone, node),
+        TraversalKind::Map => remove_map_fields(value, to_remove, node),
+        TraversalKind::List => remove_items(value, to_remove, node),
         // Removing part of an atomic value removes all of it. Scalars have no parts.
         TraversalKind::Leaf if value.is_object() || value.is_array() => Value::Null,
         TraversalKind::Leaf => value.clone(),
     }
 }
 
-fn remove_map_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+fn remove_map_fields(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
         let value =
-            match (gone.children.get(&PathElement::Field(name.clone())), node.field_type(name)) {
+            match (to_remove.children.get(&PathElement::Field(name.clone())), node.field_type(name)) {
                 (Some(below), _) if below.member => continue,
                 (Some(below), Some(node)) => remove_field_set(value, below, node),
                 _ => value.clone(),
@@ -36,9 +36,9 @@ fn remove_map_fields(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
     if kept.is_empty() { Value::Null } else { Value::Object(kept) }
 }
 
-fn remove_items(value: &Value, gone: &FieldSet, node: &TypeNode) -> Value {
+fn remove_items(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     let Ok(items) = items_with_path_elements(node, Some(value)) else { return value.clone() };
-    let kept = items.into_iter().filter_map(|(element, item)| match gone.children.get(&element) {
+    let kept = items.into_iter().filter_map(|(element, item)| match to_remove.children.get(&element) {
         None => Some(item.clone()),
         Some(below) if below.member => None,
         Some(below) => Some(remove_field_set(item, below, node.list_item_type())),

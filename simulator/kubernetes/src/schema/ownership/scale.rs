@@ -27,10 +27,10 @@ pub struct ScaleFieldOwnership<'a> {
 }
 
 impl<'a> ScaleFieldOwnership<'a> {
-    /// Reads the managers of `object`, whose replicas field is at the path `replicas`.
+    /// Reads the managers of `object`, whose replicas field is at `replicas_path`.
     #[must_use]
-    pub fn from_object(object: &Value, replicas: &'a [&'a str]) -> Self {
-        Self { known: managers::read_managed_fields(object), replicas }
+    pub fn from_object(object: &Value, replicas_path: &'a [&'a str]) -> Self {
+        Self { known: managers::read_managed_fields(object), replicas: replicas_path }
     }
 
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.

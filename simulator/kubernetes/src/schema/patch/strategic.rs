@@ -37,8 +37,8 @@ pub fn strategic_merge_patch(
     merge_map(live, patch, &schema.root, &schema.root.patch).map(Value::Object)
 }
 
-fn unmergeable_error<T>(why: impl Into<String>) -> Result<T, PatchError> {
-    Err(PatchError::Unmergeable(why.into()))
+fn unmergeable_error<T>(message: impl Into<String>) -> Result<T, PatchError> {
+    Err(PatchError::Unmergeable(message.into()))
 }
 
 fn unknown_directive_message(directive: &str, patch: &JsonObject) -> String {
@@ -163,7 +163,7 @@ fn merge_items(
     live: &[Value],
     patch: &[Value],
     order: Option<&Value>,
-    key: &str,
+    merge_key: &str,
     node: &TypeNode,
 ) -> Result<Vec<Value>, PatchError> {
     let without = |directive: &str| -> Vec<Value> {
@@ -177,14 +177,14 @@ fn merge_items(
         let Some(fields) = item.as_object() else {
             return unmergeable_error("expected a map in a list that is merged by key");
         };
-        let Some(value) = fields.get(key) else {
+        let Some(value) = fields.get(merge_key) else {
             let item = go_format(item);
-            let why = format!("map: {item} does not contain declared merge key: {key}");
+            let why = format!("map: {item} does not contain declared merge key: {merge_key}");
             return unmergeable_error(why);
         };
-        let position = merged.iter().position(|other| other.get(key) == Some(value));
+        let position = merged.iter().position(|other| other.get(merge_key) == Some(value));
         match (fields.get(PATCH_DIRECTIVE).and_then(Value::as_str), position) {
-            (Some("delete"), _) => merged.retain(|other| other.get(key) != Some(value)),
+            (Some("delete"), _) => merged.retain(|other| other.get(merge_key) != Some(value)),
             (None | Some("merge"), Some(at)) => {
                 let live = merged[at].as_object().cloned().unwrap_or_default();
                 let item = merge_map(&live, fields, node.list_item_type(), &node.patch)?;
@@ -198,7 +198,7 @@ fn merge_items(
             (Some(other), _) => return unmergeable_error(unknown_directive_message(other, fields)),
         }
     }
-    Ok(order_merged_items(merged, live, &without("delete"), order, key))
+    Ok(order_merged_items(merged, live, &without("delete"), order, merge_key))
 }
 
 fn reorder_field(merged: &mut JsonObject, field: &str, order: &Value, node: &TypeNode) {
@@ -209,10 +209,10 @@ fn reorder_field(merged: &mut JsonObject, field: &str, order: &Value, node: &Typ
     }
 }
 
-fn delete_from_list(merged: &mut JsonObject, field: &str, gone: &Value) {
-    let gone = gone.as_array().map_or(&[][..], Vec::as_slice);
+fn delete_from_list(merged: &mut JsonObject, field: &str, to_delete: &Value) {
+    let to_delete = to_delete.as_array().map_or(&[][..], Vec::as_slice);
     if let Some(Value::Array(items)) = merged.get_mut(field) {
-        items.retain(|item| !gone.contains(item));
+        items.retain(|item| !to_delete.contains(item));
     }
 }
 

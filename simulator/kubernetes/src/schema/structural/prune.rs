@@ -24,14 +24,14 @@ struct Pruner {
 }
 
 impl Pruner {
-    /// Prunes `value` recursively. `root` is true at the top level of the object or of an embedded resource.
-    fn visit(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath, root: bool) {
+    /// Prunes `value` recursively. `is_resource_root` is true if `value` is the whole object or an embedded resource.
+    fn visit(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath, is_resource_root: bool) {
         let preserve = schema.is_some_and(|schema| schema.preserves_unknown);
         match value {
             Value::Object(fields) => {
                 let names: Vec<String> = fields.keys().cloned().collect();
                 for name in names {
-                    if root && ALWAYS_ALLOWED_FIELDS.contains(&name.as_str()) {
+                    if is_resource_root && ALWAYS_ALLOWED_FIELDS.contains(&name.as_str()) {
                         continue;
                     }
                     let known = schema.is_some_and(|schema| {

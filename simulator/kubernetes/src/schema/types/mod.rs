@@ -60,8 +60,8 @@ impl TypeSchema {
 
     /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
     #[must_use]
-    pub fn with_status_subresource(mut self, has: bool) -> Self {
-        self.status_subresource = has;
+    pub fn with_status_subresource(mut self, enabled: bool) -> Self {
+        self.status_subresource = enabled;
         self
     }
 }

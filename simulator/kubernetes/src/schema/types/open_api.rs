@@ -24,10 +24,10 @@ const ALWAYS_SERIALIZED_TIME_FIELDS: [&str; 5] = [
 ];
 
 pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
-    let open = preserves_unknown_fields(schema);
-    let mut fields = build_property_types(schema, open);
+    let preserve_unknown = preserves_unknown_fields(schema);
+    let mut fields = build_property_types(schema, preserve_unknown);
     add_standard_object_fields(&mut fields);
-    let rest = additional_fields_policy(schema, open);
+    let rest = additional_fields_policy(schema, preserve_unknown);
     let root = TypeNode::new(MergeShape::Map { fields, rest });
     TypeSchema { root, zero: Value::Object(Map::new()), status_subresource: false }
 }
@@ -72,12 +72,12 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
 ///
 /// `preserve_unknown` is true if an ancestor of `schema` sets `x-kubernetes-preserve-unknown-fields`. Nested schemas
 /// inherit that setting for server-side apply, although they do not for pruning.
-fn build_node(schema: &Value, open: bool) -> Arc<TypeNode> {
-    Arc::new(TypeNode { shape: deduce_shape(schema, open), patch: patch_strategy(schema) })
+fn build_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
+    Arc::new(TypeNode { shape: deduce_shape(schema, preserve_unknown), patch: patch_strategy(schema) })
 }
 
-fn deduce_shape(schema: &Value, open: bool) -> MergeShape {
-    let open = open || preserves_unknown_fields(schema);
+fn deduce_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
+    let preserve_unknown = preserve_unknown || preserves_unknown_fields(schema);
     let of = resolve_ref(schema);
     // For example a timestamp, a quantity or arbitrary JSON.
     let is_opaque = ref_name(schema).is_some() && of.get("properties").is_none();
@@ -86,22 +86,22 @@ fn deduce_shape(schema: &Value, open: bool) -> MergeShape {
         return MergeShape::Leaf;
     }
     match string_keyword(of, "type") {
-        Some("object") => object_shape(of, open),
-        Some("array") => array_shape(of, open),
+        Some("object") => object_shape(of, preserve_unknown),
+        Some("array") => array_shape(of, preserve_unknown),
         Some("boolean") => MergeShape::Scalar(Scalar::Boolean),
         Some("integer" | "number") => MergeShape::Scalar(Scalar::Numeric),
         Some("string") => MergeShape::Scalar(Scalar::String),
         Some(_) => MergeShape::Leaf,
         // Even if the schema declares properties, the value need not be an object.
         None if preserves_unknown_fields(of) => MergeShape::Open,
-        None if of.get("properties").is_some() => object_shape(of, open),
+        None if of.get("properties").is_some() => object_shape(of, preserve_unknown),
         None => MergeShape::Open,
     }
 }
 
-fn object_shape(schema: &Value, open: bool) -> MergeShape {
-    let mut fields = build_property_types(schema, open);
-    let mut rest = additional_fields_policy(schema, open);
+fn object_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
+    let mut fields = build_property_types(schema, preserve_unknown);
+    let mut rest = additional_fields_policy(schema, preserve_unknown);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
         if fields.is_empty() {
             rest = UndeclaredFieldPolicy::Entries(TypeNode::schemaless());
@@ -111,28 +111,28 @@ fn object_shape(schema: &Value, open: bool) -> MergeShape {
     MergeShape::Map { fields, rest }
 }
 
-fn build_property_types(schema: &Value, open: bool) -> BTreeMap<String, Arc<TypeNode>> {
+fn build_property_types(schema: &Value, preserve_unknown: bool) -> BTreeMap<String, Arc<TypeNode>> {
     let properties = schema["properties"].as_object().into_iter().flatten();
-    properties.map(|(name, schema)| (name.clone(), build_node(schema, open))).collect()
+    properties.map(|(name, schema)| (name.clone(), build_node(schema, preserve_unknown))).collect()
 }
 
-fn additional_fields_policy(schema: &Value, open: bool) -> UndeclaredFieldPolicy {
+fn additional_fields_policy(schema: &Value, preserve_unknown: bool) -> UndeclaredFieldPolicy {
     use UndeclaredFieldPolicy::{Closed, Entries};
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => Entries(build_node(entries, open)),
+        Some(entries @ Value::Object(_)) => Entries(build_node(entries, preserve_unknown)),
         Some(Value::Bool(true)) => Entries(TypeNode::schemaless()),
         // A schema that declares no properties allows any.
-        None if open || schema.get("properties").is_none() => Entries(TypeNode::schemaless()),
+        None if preserve_unknown || schema.get("properties").is_none() => Entries(TypeNode::schemaless()),
         _ => Closed,
     }
 }
 
-fn array_shape(schema: &Value, open: bool) -> MergeShape {
+fn array_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     match string_keyword(schema, "x-kubernetes-list-type") {
         Some("set") => MergeShape::Set,
         Some("map") => {
             let keys = list_map_keys(schema);
-            let item = schema.get("items").map(|items| build_node(items, open));
+            let item = schema.get("items").map(|items| build_node(items, preserve_unknown));
             MergeShape::Keyed { keys, item: item.unwrap_or_else(TypeNode::schemaless) }
         }
         _ => MergeShape::Leaf,

@@ -41,11 +41,11 @@ pub(super) fn order_merged_items(
     live: &[Value],
     patch: &[Value],
     order: Option<&Value>,
-    key: &str,
+    merge_key: &str,
 ) -> Vec<Value> {
     let listed = order.and_then(Value::as_array).map_or(patch, Vec::as_slice);
     let position = |list: &[Value], item: &Value| {
-        list.iter().position(|other| item_key(other, key) == item_key(item, key))
+        list.iter().position(|other| item_key(other, merge_key) == item_key(item, merge_key))
     };
     let (mut ranked, server_only): (Vec<Value>, Vec<Value>) =
         merged.into_iter().partition(|item| position(listed, item).is_some());

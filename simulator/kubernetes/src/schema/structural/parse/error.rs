@@ -75,8 +75,8 @@ impl SchemaPath {
         FieldError::new(&self.0, ErrorKind::NotSupported, value, detail).into()
     }
 
-    pub(crate) fn not_modelled_error(&self, what: impl Into<String>) -> SchemaError {
-        SchemaError::NotModelled { path: self.0.to_string(), what: what.into() }
+    pub(crate) fn not_modelled_error(&self, feature: impl Into<String>) -> SchemaError {
+        SchemaError::NotModelled { path: self.0.to_string(), what: feature.into() }
     }
 
     /// Converts `error` to a [`SchemaError`], prepending this path to the error's field path. Used when a value inside

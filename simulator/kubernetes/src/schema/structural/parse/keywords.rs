@@ -32,8 +32,8 @@ impl KeywordReader<'_> {
         self.fields.get(keyword).and_then(Value::as_f64)
     }
 
-    fn parse_bound(&self, keyword: &str, exclusive: &str) -> Option<NumericBound> {
-        Some(NumericBound { value: self.get_f64(keyword)?, exclusive: self.get_bool(exclusive) })
+    fn parse_bound(&self, keyword: &str, exclusive_keyword: &str) -> Option<NumericBound> {
+        Some(NumericBound { value: self.get_f64(keyword)?, exclusive: self.get_bool(exclusive_keyword) })
     }
 
     pub(super) fn parse_type(&self) -> SchemaResult<Option<JsonType>> {

@@ -37,16 +37,16 @@ pub(super) fn check_rule(
 fn infer_schema<'a>(
     expr: &IdedExpr,
     root: &'a Schema,
-    object: bool,
+    is_resource: bool,
 ) -> Result<InferredType<'a>, String> {
-    let visit = |expr| infer_schema(expr, root, object);
+    let visit = |expr| infer_schema(expr, root, is_resource);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
-            return Ok(Some((root, object)));
+            return Ok(Some((root, is_resource)));
         }
         Expr::Select(select) => {
-            if let Some((schema, object)) = visit(&select.operand)? {
-                return infer_selected_field_type(schema, object, &select.field);
+            if let Some((schema, is_resource)) = visit(&select.operand)? {
+                return infer_selected_field_type(schema, is_resource, &select.field);
             }
         }
         Expr::Call(call) => {
@@ -75,10 +75,10 @@ fn schema_to_inferred_type(schema: &Schema) -> InferredType<'_> {
 
 fn infer_selected_field_type<'a>(
     schema: &'a Schema,
-    object: bool,
+    is_resource: bool,
     name: &str,
 ) -> Result<InferredType<'a>, String> {
-    if object && ["apiVersion", "kind", "metadata"].contains(&name) {
+    if is_resource && ["apiVersion", "kind", "metadata"].contains(&name) {
         return Ok(None);
     }
     let mut properties = schema.properties.iter();

@@ -100,17 +100,17 @@ impl Rule {
         })
     }
 
-    pub(super) fn evaluate(&self, subject: &RuleInput<'_>) -> Option<FieldError> {
-        if self.uses_old_self && subject.old.is_none() && !self.optional_old_self {
+    pub(super) fn evaluate(&self, input: &RuleInput<'_>) -> Option<FieldError> {
+        if self.uses_old_self && input.old.is_none() && !self.optional_old_self {
             return None;
         }
-        let kind = subject.schema.kind.map_or("", |kind| kind.name());
-        let context = self.bind_self_and_old_self(subject);
-        let path = subject.path;
+        let kind = input.schema.kind.map_or("", |kind| kind.name());
+        let context = self.bind_self_and_old_self(input);
+        let path = input.path;
         match self.program.execute(&context) {
             Ok(CelValue::Bool(true)) => None,
             // Ratcheting: an unchanged value is accepted, unless this is a transition rule.
-            Ok(_) if !self.uses_old_self && subject.old == Some(subject.value) => None,
+            Ok(_) if !self.uses_old_self && input.old == Some(input.value) => None,
             Ok(_) => {
                 let path = match self.field_path.as_str() {
                     "" => path.clone(),
@@ -126,8 +126,8 @@ impl Rule {
         }
     }
 
-    fn bind_self_and_old_self(&self, subject: &RuleInput<'_>) -> Context<'static> {
-        let (value, old) = subject.cel_values().clone();
+    fn bind_self_and_old_self(&self, input: &RuleInput<'_>) -> Context<'static> {
+        let (value, old) = input.cel_values().clone();
         let mut context = CEL_FUNCTIONS_CONTEXT.new_inner_scope();
         context.add_variable_from_value("self", value);
         if self.optional_old_self {

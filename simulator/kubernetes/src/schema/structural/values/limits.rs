@@ -10,8 +10,8 @@ use crate::schema::structural::{
     schema::{NumericBound, ValueConstraints},
 };
 
-fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, what: &str) -> FieldError {
-    let detail = format!("{} in body should {what}", path.as_str());
+fn invalid_value_error(path: &FieldPath, value: impl Into<Value>, requirement: &str) -> FieldError {
+    let detail = format!("{} in body should {requirement}", path.as_str());
     FieldError::new(path, ErrorKind::Invalid, value, detail)
 }
 
