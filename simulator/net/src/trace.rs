@@ -47,11 +47,11 @@ impl Trace {
         Self { clock, inner: Arc::new(Mutex::new(record)) }
     }
 
-    pub fn record(&self, who: impl Display, what: impl Display) {
+    pub fn record(&self, component: impl Display, event: impl Display) {
         let at = self.clock.elapsed();
         let mut record = self.inner.lock();
         let line =
-            TraceLine { ordinal: record.next, at, who: who.to_string(), what: what.to_string() };
+            TraceLine { ordinal: record.next, at, who: component.to_string(), what: event.to_string() };
         let text = format!("{} {} {}\n", at.as_micros(), line.who, line.what);
         let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
         record.hash = text.bytes().fold(record.hash, mix);
@@ -68,11 +68,11 @@ impl Trace {
         self.inner.lock().hash
     }
 
-    /// Returns the retained lines whose position is `ordinal` or later.
+    /// Returns the retained lines whose position is `first_index` or later.
     #[must_use]
-    pub fn lines_since(&self, ordinal: u64) -> Vec<TraceLine> {
+    pub fn lines_since(&self, first_index: u64) -> Vec<TraceLine> {
         let record = self.inner.lock();
-        record.lines.iter().filter(|line| line.ordinal >= ordinal).cloned().collect()
+        record.lines.iter().filter(|line| line.ordinal >= first_index).cloned().collect()
     }
 
     /// Returns the position of the next line to be recorded.

@@ -25,7 +25,7 @@ pub trait Images: Send {
     ///
     /// # Errors
     /// If the image does not exist, or the command cannot be run.
-    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed>;
+    fn start(&mut self, request: StartRequest) -> Result<Box<dyn Process>, StartFailed>;
 }
 
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
@@ -45,8 +45,8 @@ pub struct EtcdImages {
 }
 
 impl Images for EtcdImages {
-    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
-        let StartRequest { host, label, own_name, program } = start;
+    fn start(&mut self, request: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
+        let StartRequest { host, label, own_name, program } = request;
         let version = self.image_version(&program.image)?;
         // The `registry.k8s.io` image does not contain `etcdutl`.
         let has_etcdutl = !program.image.starts_with("registry.k8s.io/");
@@ -73,10 +73,10 @@ const SNAPSHOT_RESTORE_DURATION: Duration = Duration::from_millis(80);
 
 impl EtcdImages {
     /// Starts a simulated `etcdutl`, which supports only `snapshot restore FILE …` and `version`.
-    fn start_etcdutl(&self, host: HostId, program: ContainerLaunchSpec) -> Box<dyn Process> {
+    fn start_etcdutl(&self, host: HostId, launch_spec: ContainerLaunchSpec) -> Box<dyn Process> {
         let work = async move {
             tokio::time::sleep(SNAPSHOT_RESTORE_DURATION).await;
-            match run_etcdutl(&program).await {
+            match run_etcdutl(&launch_spec).await {
                 Ok(()) => OneShotExit { code: 0, words: String::new() },
                 Err(why) => OneShotExit { code: 1, words: format!("Error: {why}") },
             }
@@ -102,11 +102,11 @@ impl EtcdImages {
 /// Returns the command line of an etcd container: its `command` plus `args`, or plain `etcd` if both are empty. Fails
 /// unless the first word is `etcd` or its full path. This applies even if only `args` is set, because the official
 /// image has no entrypoint.
-fn etcd_argv(program: &ContainerLaunchSpec) -> Result<Vec<String>, StartFailed> {
+fn etcd_argv(launch_spec: &ContainerLaunchSpec) -> Result<Vec<String>, StartFailed> {
     const ETCD_BINARY_PATH: &str = "/usr/local/bin/etcd";
-    match program.argv.first().map(String::as_str) {
+    match launch_spec.argv.first().map(String::as_str) {
         None => Ok(vec![ETCD_BINARY_PATH.to_owned()]),
-        Some("etcd" | ETCD_BINARY_PATH) => Ok(program.argv.clone()),
+        Some("etcd" | ETCD_BINARY_PATH) => Ok(launch_spec.argv.clone()),
         Some(other) => Err(StartFailed {
             reason: "RunContainerError".to_owned(),
             message: format!(

@@ -262,17 +262,17 @@ impl SimRuntime {
     /// probe, because a network fault is active or the process cannot predict the status.
     fn predict_probe_status(
         &self,
-        inner: &RuntimeState,
+        runtime_state: &RuntimeState,
         container: ContainerId,
         probe: &HttpProbe,
     ) -> Option<u16> {
-        let running = inner.containers.get(&container).filter(|it| !it.ended)?;
+        let running = runtime_state.containers.get(&container).filter(|it| !it.ended)?;
         let certain = self.net.is_whole() && !probe.is_tcp_only();
         certain.then(|| running.process.status_at_once(probe))?
     }
 
-    fn report_probe_result(&self, container: ContainerId, token: u64, result: Result<u16, String>) {
-        self.inner.lock().observations.push(RuntimeEvent::Probed { container, token, result });
+    fn report_probe_result(&self, container: ContainerId, probe_token: u64, result: Result<u16, String>) {
+        self.inner.lock().observations.push(RuntimeEvent::Probed { container, token: probe_token, result });
         self.wake.notify_one();
     }
 

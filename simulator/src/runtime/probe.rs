@@ -15,22 +15,22 @@ use tokio::{
 pub use crate::compat::runtime_probe::*;
 use crate::kubernetes::runtime::HttpProbe;
 
-/// Sends an HTTP probe to the pod at `to`, over the stream that `connecting` opens. Returns the HTTP status code.
+/// Sends an HTTP probe to the pod at `pod_address`, over the stream that `connect_future` opens. Returns the HTTP status code.
 ///
 /// # Errors
 /// If the connection fails or the probe times out. The message is the one that a real kubelet reports.
 pub async fn http_get<S>(
-    connecting: impl Future<Output = io::Result<S>>,
-    to: SocketAddr,
+    connect_future: impl Future<Output = io::Result<S>>,
+    pod_address: SocketAddr,
     probe: &HttpProbe,
 ) -> Result<u16, String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let url = format!("http://{to}{}", probe.path);
+    let url = format!("http://{pod_address}{}", probe.path);
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.max(1)));
     let failed = |why: &str| format!("Get \"{url}\": {why}");
-    match timeout(limit, send_probe(connecting, to, probe)).await {
+    match timeout(limit, send_probe(connect_future, pod_address, probe)).await {
         Ok(response) => response.map_err(|why| failed(&why)),
         Err(_) => Err(failed(
             "context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
@@ -39,21 +39,21 @@ where
 }
 
 async fn send_probe<S>(
-    connecting: impl Future<Output = io::Result<S>>,
-    to: SocketAddr,
+    connect_future: impl Future<Output = io::Result<S>>,
+    pod_address: SocketAddr,
     probe: &HttpProbe,
 ) -> Result<u16, String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let stream = connecting.await.map_err(|error| format!("dial tcp {to}: connect: {error}"))?;
+    let stream = connect_future.await.map_err(|error| format!("dial tcp {pod_address}: connect: {error}"))?;
     if probe.is_tcp_only() {
         return Ok(http::StatusCode::OK.as_u16());
     }
     let text = |error: hyper::Error| error.to_string();
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(text)?;
     let request = http::Request::get(&probe.path)
-        .header(http::header::HOST, to.to_string())
+        .header(http::header::HOST, pod_address.to_string())
         .header(http::header::USER_AGENT, "kube-probe/1.34")
         .header(http::header::CONNECTION, "close")
         .body(Empty::<Bytes>::new())

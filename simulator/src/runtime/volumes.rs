@@ -64,9 +64,9 @@ pub(super) fn mounted_files(container: &Container) -> BTreeMap<String, Vec<u8>> 
 }
 
 pub(super) fn with_absolute_paths<'a>(
-    mount: &'a str,
+    mount_path: &'a str,
     files: &'a BTreeMap<String, Vec<u8>>,
 ) -> impl Iterator<Item = (String, Vec<u8>)> + 'a {
-    let folder = mount.trim_end_matches('/');
+    let folder = mount_path.trim_end_matches('/');
     files.iter().map(move |(name, bytes)| (format!("{folder}/{name}"), bytes.clone()))
 }

@@ -62,9 +62,9 @@ impl S3Response {
         Self { body: body.into(), ..self.with_header(CONTENT_TYPE, "application/xml") }
     }
 
-    fn from_xml(kind: &str, content: &str) -> Self {
+    fn from_xml(root_element: &str, content: &str) -> Self {
         let namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
-        let body = format!("<{kind} xmlns=\"{namespace}\">{content}</{kind}>");
+        let body = format!("<{root_element} xmlns=\"{namespace}\">{content}</{root_element}>");
         Self::new(StatusCode::OK).with_xml_body(body)
     }
 
@@ -308,10 +308,10 @@ fn compute_etag(content: &[u8]) -> String {
 }
 
 /// Parses a `Range` header of the form `bytes=FROM-TO` or `bytes=FROM-` into a half-open range.
-fn parse_range(range: &str, total: usize) -> Option<(usize, usize)> {
+fn parse_range(range: &str, object_size: usize) -> Option<(usize, usize)> {
     let (from, to) = range.strip_prefix("bytes=")?.split_once('-')?;
     let from = from.parse::<usize>().ok()?;
-    let to = to.parse::<usize>().map_or(total, |to| to + 1).min(total);
+    let to = to.parse::<usize>().map_or(object_size, |to| to + 1).min(object_size);
     (from <= to).then_some((from, to))
 }
 

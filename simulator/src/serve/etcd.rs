@@ -117,25 +117,25 @@ impl StandaloneClusters {
     }
 }
 
-fn wait_for_exit(name: String, running: ProcessHandle) -> BoxFuture<ExitedMember> {
-    Box::pin(async move { ExitedMember { name, exit: running.exited().await } })
+fn wait_for_exit(name: String, process: ProcessHandle) -> BoxFuture<ExitedMember> {
+    Box::pin(async move { ExitedMember { name, exit: process.exited().await } })
 }
 
 /// Returns the etcd flags that statically bootstrap this member.
-fn member_bootstrap_flags(token: &str, member: usize, addresses: &[IpAddr]) -> Vec<String> {
+fn member_bootstrap_flags(cluster_token: &str, member_index: usize, addresses: &[IpAddr]) -> Vec<String> {
     let peers = addresses.iter().enumerate();
     let listed: Vec<String> =
         peers.map(|(index, ip)| format!("m{index}=http://{ip}:2380")).collect();
-    let own = addresses[member];
+    let own = addresses[member_index];
     let flags = [
-        ("name", format!("m{member}")),
+        ("name", format!("m{member_index}")),
         ("data-dir", "/data/etcd".to_owned()),
         ("listen-client-urls", format!("http://{own}:2379")),
         ("advertise-client-urls", format!("http://{own}:2379")),
         ("listen-peer-urls", format!("http://{own}:2380")),
         ("initial-advertise-peer-urls", format!("http://{own}:2380")),
         ("initial-cluster", listed.join(",")),
-        ("initial-cluster-token", token.to_owned()),
+        ("initial-cluster-token", cluster_token.to_owned()),
     ];
     flags.into_iter().map(|(flag, value)| format!("--{flag}={value}")).collect()
 }

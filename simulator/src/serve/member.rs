@@ -45,7 +45,7 @@ pub async fn run_member(
     version: Version,
     flags: Vec<String>,
     env: BTreeMap<String, String>,
-    err: &mut (dyn io::Write + Send),
+    stderr: &mut (dyn io::Write + Send),
 ) -> Result<i32, MemberStartError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(MemberStartError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(MemberStartError::Signals)?;
@@ -76,12 +76,12 @@ pub async fn run_member(
         tokio::select! {
             biased;
             exit = &mut exited => {
-                printer.print_new_lines(err, running.logs());
+                printer.print_new_lines(stderr, running.logs());
                 return Ok(exit.code);
             }
             _ = terminate.recv() => running.terminate(),
             _ = interrupt.recv() => running.terminate(),
-            () = sleep(LOG_POLL_INTERVAL) => printer.print_new_lines(err, running.logs()),
+            () = sleep(LOG_POLL_INTERVAL) => printer.print_new_lines(stderr, running.logs()),
         }
     }
 }
@@ -102,12 +102,12 @@ impl Resolve for SystemResolver {
 struct LogPrinter(Vec<String>);
 
 impl LogPrinter {
-    fn print_new_lines(&mut self, err: &mut dyn io::Write, lines: Vec<String>) {
+    fn print_new_lines(&mut self, stderr: &mut dyn io::Write, lines: Vec<String>) {
         let known = (0..=self.0.len()).find(|from| lines.starts_with(&self.0[*from..]));
         let known = known.map_or(0, |from| self.0.len() - from);
         for line in &lines[known..] {
             // Keep running even if stderr is closed.
-            let _ = writeln!(err, "{line}");
+            let _ = writeln!(stderr, "{line}");
         }
         self.0 = lines;
     }

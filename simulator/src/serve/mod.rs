@@ -93,7 +93,7 @@ pub async fn serve(options: &ServeOptions, out: &mut (dyn Write + Send)) -> Resu
 /// If the cluster cannot start, or its control plane crashes.
 pub async fn serve_with_hosts_file(
     options: &ServeOptions,
-    hosts: Option<&Path>,
+    hosts_file: Option<&Path>,
     out: &mut (dyn Write + Send),
 ) -> Result<(), ServeError> {
     let listen_failed = |source| ServeError::Listen { address: options.listen, source };
@@ -105,7 +105,7 @@ pub async fn serve_with_hosts_file(
 
     let (sim, mut clusters) = start_world(options).await.map_err(ServeError::World)?;
     sim.world.serve_api_on_listener(Box::new(listener));
-    let mut hosts = hosts.map(HostsFile::create).transpose()?;
+    let mut hosts = hosts_file.map(HostsFile::create).transpose()?;
     kubeconfig::write_kubeconfig(&options.kubeconfig, address)?;
     // Keep serving even if the output is closed.
     let _ = print_banner(out, address, options, &clusters);
@@ -179,10 +179,10 @@ Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
     out.flush()
 }
 
-fn print_trace(out: &mut dyn Write, trace: &Trace, from: u64) -> u64 {
-    let lines = trace.lines_since(from);
+fn print_trace(out: &mut dyn Write, trace: &Trace, first_index: u64) -> u64 {
+    let lines = trace.lines_since(first_index);
     for line in &lines {
         let _ = writeln!(out, "{:>10.3} {:24} {}", line.at.as_secs_f64(), line.who, line.what);
     }
-    lines.last().map_or(from, |line| line.ordinal + 1)
+    lines.last().map_or(first_index, |line| line.ordinal + 1)
 }

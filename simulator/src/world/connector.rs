@@ -40,8 +40,8 @@ impl Connector {
     }
 
     #[must_use]
-    pub fn with_timeout(self, limit: Duration) -> Self {
-        Self { limit, ..self }
+    pub fn with_timeout(self, connect_timeout: Duration) -> Self {
+        Self { limit: connect_timeout, ..self }
     }
 
     /// Sets the TLS configuration. `None` means plaintext.

@@ -71,18 +71,18 @@ impl Gateway {
 async fn proxy_kubernetes(
     caller: TcpStream,
     connector: Connector,
-    to: SocketAddr,
-    tap: &ClientInstrumentation,
+    api_server: SocketAddr,
+    instrumentation: &ClientInstrumentation,
 ) -> Result<(), BoxError> {
     let upstream = ServiceBuilder::new()
-        .layer(tap.counter.kubernetes_counting_layer())
-        .layer(InterceptLayer { hook: Some(tap.hook.clone()), to: CallDestination::Kubernetes })
+        .layer(instrumentation.counter.kubernetes_counting_layer())
+        .layer(InterceptLayer { hook: Some(instrumentation.hook.clone()), to: CallDestination::Kubernetes })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {
         let upstream = upstream.clone();
         async move {
-            let request = protobuf_body_to_json(request, to).await?;
+            let request = protobuf_body_to_json(request, api_server).await?;
             upstream.oneshot(request).await.map_err(std::io::Error::other)
         }
     });
@@ -92,10 +92,10 @@ async fn proxy_kubernetes(
 /// Converts a protobuf request body to JSON. Go clients send protobuf where they can, but interceptors read JSON.
 async fn protobuf_body_to_json(
     request: Request<Incoming>,
-    to: SocketAddr,
+    api_server: SocketAddr,
 ) -> std::io::Result<Request<kube::client::Body>> {
     let (mut head, body) = request.into_parts();
-    head.uri = format!("http://{to}{}", head.uri).parse().map_err(std::io::Error::other)?;
+    head.uri = format!("http://{api_server}{}", head.uri).parse().map_err(std::io::Error::other)?;
     let mut body = body.collect().await.map_err(std::io::Error::other)?.to_bytes();
     if let Some(object) = protobuf_to_json(&body) {
         head.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -108,7 +108,7 @@ async fn protobuf_body_to_json(
 async fn proxy_grpc(
     caller: TcpStream,
     target: Stream,
-    tap: &ClientInstrumentation,
+    instrumentation: &ClientInstrumentation,
 ) -> Result<(), BoxError> {
     // A Go client considers a member ready once it receives data from it, and skips a silent one. So wait for the
     // member's first byte before serving.
@@ -132,11 +132,11 @@ async fn proxy_grpc(
     let service = service_fn(move |request: Request<Incoming>| {
         let is_streaming =
             STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
-        let hook = (!is_streaming).then(|| tap.hook.clone());
+        let hook = (!is_streaming).then(|| instrumentation.hook.clone());
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)
             .map_result(adapt_for_grpc_go)
-            .layer(tap.counter.etcd_counting_layer())
+            .layer(instrumentation.counter.etcd_counting_layer())
             .layer(InterceptLayer { hook, to: CallDestination::Etcd })
             .service(send.clone())
             .boxed()

@@ -115,7 +115,7 @@ async fn call_intercepted<S, B, R>(
     inner: S,
     mut request: Request<B>,
     hook: InterceptorWithKillHook,
-    to: CallDestination,
+    destination: CallDestination,
 ) -> InterceptResult
 where
     S: Service<Request<B>, Response = Response<R>>,
@@ -125,13 +125,13 @@ where
     R: Body<Data = Bytes> + Send + 'static,
     R::Error: Into<BoxError>,
 {
-    let call = OutgoingCall::from_request(to, request.method(), request.uri());
+    let call = OutgoingCall::from_request(destination, request.method(), request.uri());
     let decision = hook.interceptor.rule(&call);
     match &decision {
         InterceptDecision::Late(time) => tokio::time::sleep(*time).await,
-        InterceptDecision::Refuse(error) => return Ok(error_response(to, error)),
+        InterceptDecision::Refuse(error) => return Ok(error_response(destination, error)),
         InterceptDecision::DieBefore => return kill_caller(&hook.die).await,
-        InterceptDecision::Pretend => return fake_success(to, request).await,
+        InterceptDecision::Pretend => return fake_success(destination, request).await,
         InterceptDecision::Pass | InterceptDecision::LoseAnswer | InterceptDecision::DieAfter => {}
     }
     if let Some(authority) = hook.interceptor.detour(&call) {
@@ -151,7 +151,7 @@ where
             drop(rewrite_response(response, &hook, &call).await);
             kill_caller(&hook.die).await
         }
-        _ if call.watches && to == CallDestination::Etcd => Ok(response),
+        _ if call.watches && destination == CallDestination::Etcd => Ok(response),
         _ if call.watches => {
             let response = stall_watch(response, hook.interceptor.silence());
             Ok(rewrite_watch(response, hook.interceptor.retell(&call)))
@@ -160,14 +160,14 @@ where
     }
 }
 
-async fn fake_success<B>(to: CallDestination, request: Request<B>) -> InterceptResult
+async fn fake_success<B>(destination: CallDestination, request: Request<B>) -> InterceptResult
 where
     B: Body<Data = Bytes>,
     B::Error: Into<BoxError>,
 {
     let sent = request.into_body().collect().await;
     let sent = sent.map_err(Into::into)?.to_bytes();
-    let (kind, bytes, trailers) = match to {
+    let (kind, bytes, trailers) = match destination {
         CallDestination::Kubernetes => ("application/json", sent, None),
         CallDestination::Etcd => {
             let mut done = http::HeaderMap::new();
@@ -283,13 +283,13 @@ fn rewrite_watch(
     })
 }
 
-/// Buffers a `chunk` of a watch stream in `pending`. Removes each complete line from that buffer, passes it through
-/// `rewriter`, and returns the results. An incomplete last line stays in `pending` for the next call.
-fn rewrite_complete_lines(pending: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
-    pending.extend_from_slice(chunk);
-    let end = pending.iter().rposition(|byte| *byte == b'\n');
-    let rest = pending.split_off(end.map_or(0, |end| end + 1));
-    let whole = std::mem::replace(pending, rest);
+/// Buffers a `chunk` of a watch stream in `line_buffer`. Removes each complete line from that buffer, passes it through
+/// `rewriter`, and returns the results. An incomplete last line stays in `line_buffer` for the next call.
+fn rewrite_complete_lines(line_buffer: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
+    line_buffer.extend_from_slice(chunk);
+    let end = line_buffer.iter().rposition(|byte| *byte == b'\n');
+    let rest = line_buffer.split_off(end.map_or(0, |end| end + 1));
+    let whole = std::mem::replace(line_buffer, rest);
     let mut rewritten = Vec::with_capacity(whole.len());
     for line in whole.split_inclusive(|byte| *byte == b'\n') {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
@@ -310,9 +310,9 @@ fn watch_expired_event() -> Bytes {
     format!("{line}\n").into()
 }
 
-fn error_response(to: CallDestination, error: &InjectedError) -> Response<BoxedResponseBody> {
+fn error_response(destination: CallDestination, error: &InjectedError) -> Response<BoxedResponseBody> {
     let InjectedError { code, reason, message } = error;
-    let (builder, body) = match to {
+    let (builder, body) = match destination {
         CallDestination::Kubernetes => {
             let status = serde_json::json!({
                 "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",

@@ -30,12 +30,12 @@ use crate::{
 /// Signs a certificate for the simulated cert-manager, using the operator's own CA code.
 pub(super) fn sign_certificate(
     ca: PemKeyPair,
-    names: &[String],
+    subject_alt_names: &[String],
     now: Timestamp,
 ) -> Result<PemKeyPair, String> {
     let PemKeyPair { certificate, key } = ca;
     let signed =
-        ::operator::tls::CertKeyPair { certificate, key }.issue_server_certificate(names, now);
+        ::operator::tls::CertKeyPair { certificate, key }.issue_server_certificate(subject_alt_names, now);
     let signed = signed.map_err(|error| error.to_string())?;
     Ok(PemKeyPair { certificate: signed.certificate, key: signed.key })
 }
@@ -168,9 +168,9 @@ impl World {
         });
     }
 
-    /// Adds a new node in the same zone as the node `removed`.
-    pub fn replace_node(&self, removed: &str) {
-        self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, removed));
+    /// Adds a new node in the same zone as the node `removed_node`.
+    pub fn replace_node(&self, removed_node: &str) {
+        self.with_control_plane(|plane, api, _, now| plane.replace_node(api, now, removed_node));
     }
 
     fn with_control_plane(

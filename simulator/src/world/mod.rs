@@ -148,14 +148,14 @@ impl Drop for WorldState {
 }
 
 impl World {
-    /// Starts the API server, controllers and kubelets. Calls `runtime` once to create the kubelets' container runtime.
+    /// Starts the API server, controllers and kubelets. Calls `create_runtime` once to create the kubelets' container runtime.
     ///
     /// # Errors
     /// If the network has no free address for the API server.
     pub async fn start<R: ContainerRuntime + 'static>(
         options: WorldOptions,
         platform: Platform,
-        runtime: impl FnOnce(RuntimeContext) -> R,
+        create_runtime: impl FnOnce(RuntimeContext) -> R,
     ) -> io::Result<Self> {
         let plane = ControlPlane::new(control_plane::ControlPlaneOptions {
             seed: options.seed.derive("control plane").0,
@@ -174,7 +174,7 @@ impl World {
             wake: Arc::clone(&wake),
             firewall: plane.firewall(),
         };
-        let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(runtime(context)));
+        let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(create_runtime(context)));
         let plane = Arc::new(Mutex::new(plane));
         let mut api = ApiServer::new_at_time(options.seed.derive("api").0, platform.clock.now());
         let logs = control_plane::container_log_callback(Arc::clone(&plane), Arc::clone(&runtime));
@@ -262,16 +262,16 @@ impl World {
         Connector::new(Arc::clone(self.net()), self.inner.names.clone(), from)
     }
 
-    /// Creates a Kubernetes client on the host `from`, with `agent` as its user agent. `counter` counts its requests.
+    /// Creates a Kubernetes client on the host `from`, with `user_agent` as its user agent. `counter` counts its requests.
     #[must_use]
     pub fn kube_client(
         &self,
         from: HostId,
-        agent: &'static str,
+        user_agent: &'static str,
         counter: &CallCounter,
     ) -> kube::Client {
         let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
-        clients::kube_client(self.client_params(from, &server, agent, counter))
+        clients::kube_client(self.client_params(from, &server, user_agent, counter))
     }
 
     /// Returns a client that is unaffected by faults on the main API server. The client talks to an extra API server,
@@ -282,23 +282,23 @@ impl World {
     pub async fn client_with_own_api_server(
         &self,
         host: HostId,
-        agent: &'static str,
+        user_agent: &'static str,
         counter: &CallCounter,
     ) -> io::Result<kube::Client> {
         let listener = self.net().bind(host, API_PORT).await?;
         self.spawn_api_server_on_host(host, listener, Arc::clone(&self.inner.api));
         let server = SocketAddr::new(self.net().ip(host), API_PORT).to_string();
-        Ok(clients::kube_client(self.client_params(host, &server, agent, counter)))
+        Ok(clients::kube_client(self.client_params(host, &server, user_agent, counter)))
     }
 
     fn client_params<'a>(
         &self,
         from: HostId,
         server: &'a str,
-        agent: &'static str,
+        user_agent: &'static str,
         counter: &'a CallCounter,
     ) -> KubeClientParams<'a> {
-        KubeClientParams { connector: self.connector(from), server, agent, counter }
+        KubeClientParams { connector: self.connector(from), server, agent: user_agent, counter }
     }
 
     /// Connects an etcd client on the host `from` to the member at `host:port`.

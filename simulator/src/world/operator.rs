@@ -177,8 +177,8 @@ impl Operator {
     }
 
     /// Kills the operator, as SIGKILL or the loss of its node would.
-    pub fn kill(&self, death: KillMode) {
-        self.world.net().kill(self.host, death);
+    pub fn kill(&self, kill_mode: KillMode) {
+        self.world.net().kill(self.host, kill_mode);
         *self.ended.lock() = Some(OperatorExit::Killed);
         self.killed.notify_one();
     }

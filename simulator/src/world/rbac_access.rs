@@ -37,9 +37,9 @@ impl RbacAccess {
         Some(Self { verb, group: path.group, resource: path.resource, namespace: path.namespace })
     }
 
-    /// Returns the extra `create` permission that a `patch` request needed if it created the object (`code` is 201).
-    pub(super) fn extra_access_for_upsert(&self, code: StatusCode) -> Option<Self> {
-        (self.verb == "patch" && code == StatusCode::CREATED)
+    /// Returns the extra `create` permission that a `patch` request needed if it created the object (`response_status` is 201).
+    pub(super) fn extra_access_for_upsert(&self, response_status: StatusCode) -> Option<Self> {
+        (self.verb == "patch" && response_status == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
 }

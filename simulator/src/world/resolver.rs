@@ -42,8 +42,8 @@ impl WorldResolver {
     }
 
     /// Starts or ends a cluster DNS outage. Static host entries and IP literals still resolve.
-    pub fn set_dns_outage(&self, fails: bool) {
-        self.dns_fails.store(fails, Ordering::Relaxed);
+    pub fn set_dns_outage(&self, is_down: bool) {
+        self.dns_fails.store(is_down, Ordering::Relaxed);
     }
 
     pub fn add_static_entry(&self, name: &str, ip: IpAddr) {

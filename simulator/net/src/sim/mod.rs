@@ -349,9 +349,9 @@ impl SimNetState {
         action(switch.as_mut().expect("the network is used only between install and uninstall"))
     }
 
-    fn record_trace(&self, what: fmt::Arguments<'_>) {
+    fn record_trace(&self, event: fmt::Arguments<'_>) {
         if let Some(trace) = self.trace.lock().as_ref() {
-            trace.record("net", what);
+            trace.record("net", event);
         }
     }
 }

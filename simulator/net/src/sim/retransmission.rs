@@ -66,8 +66,8 @@ impl RetransmitTimers {
     }
 }
 
-fn next_retransmit_time(lost: Instant, first: Duration, now: Instant) -> Instant {
-    let (mut at, mut pause) = (lost + first, first);
+fn next_retransmit_time(blocked_at: Instant, initial_rto: Duration, now: Instant) -> Instant {
+    let (mut at, mut pause) = (blocked_at + initial_rto, initial_rto);
     while at < now {
         pause = (pause * 2).min(MAX_RTO);
         at += pause;

@@ -117,9 +117,9 @@ impl Switch {
 
     /// Resets all connections of the killed host at `ip`. If only the process died ([`KillMode::Process`]), each peer
     /// receives a RST after the usual latency. If the machine died ([`KillMode::Node`]), the peers receive nothing.
-    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, death: KillMode) {
+    pub(super) fn reset_connections(&mut self, now: Instant, ip: Ipv4Addr, kill_mode: KillMode) {
         self.flush_packets(now);
-        if death == KillMode::Node {
+        if kill_mode == KillMode::Node {
             self.links.mark_host_down(IpAddr::V4(ip));
         }
         for entry in tcp_sockets(ip) {
