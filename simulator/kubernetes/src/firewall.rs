@@ -29,7 +29,8 @@ pub struct Firewall {
     namespaces: BTreeMap<ObjectKey, Arc<Value>>,
     policies: BTreeMap<ObjectKey, Arc<Value>>,
     nodes: BTreeMap<IpAddr, String>,
-    /// Fake pods by IP address, so that policies can select hosts that are not pods. See [`Self::add_workload`].
+    /// Placeholder pod objects for simulated hosts that are not pods, by IP address. They give each host a namespace
+    /// and labels that a NetworkPolicy can select. See [`Self::add_workload`].
     workloads: BTreeMap<IpAddr, Arc<Value>>,
 }
 
@@ -40,7 +41,8 @@ impl Firewall {
         self.nodes.insert(ip, name.to_owned());
     }
 
-    /// Registers the host at `ip` as a pod with `namespace` and `labels`, so that NetworkPolicy rules can select it.
+    /// Lets NetworkPolicy rules select a simulated host that is not a pod. The firewall treats `ip` as the address of a
+    /// pod with the given namespace and labels.
     pub fn add_workload(&mut self, ip: IpAddr, namespace: &str, labels: &Value) {
         let pod = json!({"metadata": {"namespace": namespace, "labels": labels}});
         self.workloads.insert(ip, Arc::new(pod));

@@ -98,7 +98,8 @@ impl Controller for CertManager {
     }
 }
 
-/// Issues a certificate and returns it with the CA certificate. Error messages match those of real cert-manager.
+/// Issues the certificate that a `Certificate` object requests. Returns the new certificate with its key, and the CA
+/// certificate as PEM. Error messages match those of real cert-manager.
 fn issue_certificate(
     cluster: &ControllerClient,
     certificate: &Value,

@@ -38,7 +38,8 @@ pub struct ControllerClient<'a> {
 }
 
 impl<'a> ControllerClient<'a> {
-    /// Creates a client for a reconcile at `now`. `component_name` is the component's name in traces, `manager` its field manager.
+    /// Creates a client for one reconcile at time `now`. The client logs its actions to `trace_entries` under
+    /// `component_name`. `manager` is the field manager of its writes.
     pub fn new(
         api: &'a mut ApiServer,
         recorder: &'a mut EventRecorder,

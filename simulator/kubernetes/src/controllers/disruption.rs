@@ -80,7 +80,7 @@ fn budget_selects_pod(budget: &Value, pod: &Value) -> bool {
     selector::selects(&budget["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
-/// Returns a budget's `expectedPods` and `desiredHealthy`.
+/// Computes the pair (`expectedPods`, `desiredHealthy`) for the status of a PodDisruptionBudget.
 fn expected_pod_counts(
     api: &ApiServer,
     budget: &Value,
@@ -134,8 +134,8 @@ fn find_workload(api: &ApiServer, namespace: &str, owner: &Owner) -> Result<Arc<
     found.ok_or_else(|| format!("{r} {:?} not found", owner.name))
 }
 
-/// Returns the entries of a PodDisruptionBudget's `disruptedPods`, without those that have expired or whose pod is
-/// terminating or gone. Also returns when to reconcile the budget again: when the first remaining entry expires.
+/// Returns the entries to keep in a PodDisruptionBudget's `disruptedPods`, and the time at which the first one expires.
+/// An entry is dropped once it has expired, or its pod is terminating or gone.
 fn unexpired_disrupted_pods(
     budget: &Value,
     pods: &[Arc<Value>],

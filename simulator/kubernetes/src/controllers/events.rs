@@ -17,8 +17,7 @@ const EVENT_TOKENS_PER_SECOND: f64 = 1.0 / 300.0;
 /// An Event that repeats within this period increments the existing Event's count instead of creating a new one.
 const DEDUPLICATION_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
-/// Selects the fields in which a component records the time and repeat count of a Kubernetes Event. Events have two
-/// alternative sets of such fields.
+/// The format in which a Kubernetes Event stores its time and repeat count. Kubernetes has two such formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventFieldStyle {
     /// Uses `source`, `count`, `firstTimestamp` and `lastTimestamp`, as controllers and kubelets do.
@@ -64,7 +63,7 @@ impl EventRecorder {
         }
     }
 
-    /// Records an Event about an object. `type_and_reason` is the Event's type and reason.
+    /// Records an Event about an object. `type_and_reason` is a pair such as `("Warning", "FailedMount")`.
     pub fn record(
         &mut self,
         api: &mut ApiServer,
@@ -76,7 +75,7 @@ impl EventRecorder {
         self.record_for_field(api, now, involved_object, "", type_and_reason, message);
     }
 
-    /// Records an Event about the part of an object at the field path `field_path`.
+    /// Records an Event about one part of an object. `field_path` names the part, such as `spec.containers{etcd}`.
     pub fn record_for_field(
         &mut self,
         api: &mut ApiServer,
@@ -162,7 +161,8 @@ impl EventRecorder {
         self.written += 1;
         let unique = now.as_nanosecond() + i128::from(self.written);
         let mut involved = json!({
-            "apiVersion": involved_object["apiVersion"], "kind": involved_object["kind"], "name": involved_object.name(),
+            "apiVersion": involved_object["apiVersion"], "kind": involved_object["kind"],
+            "name": involved_object.name(),
             "uid": involved_object.uid(), "resourceVersion": involved_object["metadata"]["resourceVersion"],
         });
         if !involved_object.namespace().is_empty() {

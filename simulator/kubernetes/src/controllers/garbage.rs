@@ -193,7 +193,8 @@ fn update_without_finalizer(
     cluster.update(resource, released).map(drop)
 }
 
-/// Returns a work queue key that also names the object's resource, because this controller handles every kind.
+/// Returns the work queue key of `object`, with the resource ID in front of the name. The garbage collector handles all
+/// kinds, so namespace and name alone would be ambiguous.
 fn queue_key_with_resource_id(resource_id: &str, object: &Value) -> ObjectKey {
     ObjectKey::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }

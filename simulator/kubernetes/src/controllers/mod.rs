@@ -32,5 +32,5 @@ mod workload;
 pub use super::{object, selector};
 pub use crate::compat::controllers::*;
 
-/// The reason of the warning Event with which a controller or a kubelet reports a feature that the simulator lacks.
+/// The `reason` of Events that warn about a Kubernetes feature that the simulator does not model.
 pub(crate) const NOT_MODELLED_REASON: &str = "NotModelled";

@@ -59,7 +59,7 @@ impl Controller for NamespaceController {
 
 #[derive(Debug, Default)]
 struct RemainingNamespaceContent {
-    /// The number of remaining objects, keyed by `RESOURCE.GROUP`.
+    /// The number of objects left in the namespace, by resource, such as `statefulsets.apps`.
     objects: BTreeMap<String, usize>,
     /// The number of remaining objects that have each finalizer.
     finalizers: BTreeMap<String, usize>,

@@ -102,9 +102,8 @@ impl Controller for NodeLifecycleController {
 }
 
 impl NodeLifecycleController {
-    /// Returns the time at which to mark a node as unreachable. The grace period starts at `last_heartbeat`, when the
-    /// node's heartbeats stopped. Nodes are checked periodically, so the result is the first check once that period
-    /// ends.
+    /// Returns the time at which to mark a node as unreachable after its heartbeats have stopped. This is the first
+    /// periodic node check at or after `last_heartbeat` plus the grace period.
     fn time_to_mark_unreachable(&self, last_heartbeat: Timestamp) -> Timestamp {
         let deadline = last_heartbeat + self.grace;
         let period = self.period.as_nanos().max(1);
@@ -225,7 +224,7 @@ fn is_no_execute(taint: &Value) -> bool {
     taint["effect"] == "NoExecute"
 }
 
-/// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns when the next eviction is due.
+/// Evicts the pods that no longer tolerate the node's `NoExecute` taints. Returns the time of the next eviction.
 fn evict_pods_for_taints(cluster: &mut ControllerClient, node_name: &str) -> ApiResult<Requeue> {
     let Some(node) = cluster.get(&NODES, "", node_name) else { return Ok(Requeue::No) };
     let taints: Vec<&Value> =

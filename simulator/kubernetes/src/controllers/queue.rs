@@ -12,7 +12,7 @@ use super::{client::ControllerClient, object::ObjectKey};
 use crate::api::{ApiError, ApiServer, ObjectChange};
 pub use crate::compat::controllers_queue::*;
 
-/// A simulated Kubernetes controller, which maps changes to keys and reconciles them.
+/// A simulated Kubernetes controller. It decides which objects a change affects, and reconciles those objects.
 pub trait Controller: Send {
     /// Returns the controller's name for traces and Events.
     fn name(&self) -> &'static str;
@@ -32,7 +32,7 @@ pub trait Controller: Send {
     ) -> Result<Requeue, ApiError>;
 }
 
-/// When to reconcile an object again if it does not change.
+/// The result of a successful reconcile: whether and when to reconcile the object again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requeue {
     /// Reconcile the object again only when it changes.
@@ -55,7 +55,8 @@ impl Requeue {
 pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
     changed: DelayQueue,
-    /// Keys waiting for a retry or a timed requeue. An earlier reconcile caused by a change does not cancel the entry.
+    /// Keys waiting for a retry or a timed requeue. A key stays here even if its object changes and is reconciled in
+    /// the meantime.
     again: DelayQueue,
     failures: BTreeMap<ObjectKey, u32>,
 }

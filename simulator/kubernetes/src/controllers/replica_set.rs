@@ -72,8 +72,10 @@ impl Controller for ReplicaSetController {
     }
 }
 
-/// Deletes `excess` pods, least healthy first. Ties go to the lowest `pod-deletion-cost`, then to the pod whose node
-/// runs the most pods of the same Deployment.
+/// Deletes `excess` pods of a ReplicaSet. In order of priority, prefers pods that:
+/// 1. are the least healthy,
+/// 2. have the lowest `pod-deletion-cost` annotation,
+/// 3. share a node with the most pods of the same Deployment.
 fn delete_excess_pods(
     cluster: &mut ControllerClient,
     set: &Value,
@@ -106,7 +108,8 @@ fn pods_of_sibling_replica_sets(cluster: &ControllerClient, set: &Value) -> Vec<
     related
 }
 
-/// Returns `set` with its new status. `failure` is the reason and the error of a failed create or delete.
+/// Returns a copy of the ReplicaSet with its status computed from its `active` pods. If creating or deleting a pod
+/// failed, `failure` holds the reason and error for the `ReplicaFailure` condition.
 fn with_status(
     set: &Value,
     active: &[Arc<Value>],

@@ -1,5 +1,5 @@
-//! The ClusterRole aggregation controller, which copies into each ClusterRole with an `aggregationRule` the rules of
-//! the ClusterRoles that it selects.
+//! The ClusterRole aggregation controller. A ClusterRole's `aggregationRule` selects other ClusterRoles, and this
+//! controller copies their rules into the selecting ClusterRole.
 
 use serde_json::Value;
 

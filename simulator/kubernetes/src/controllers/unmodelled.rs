@@ -11,7 +11,8 @@ use super::{
 use crate::api::{ApiServer, ObjectChange, resource::JOBS};
 pub use crate::compat::controllers_unmodelled::*;
 
-/// Returns the first setting of a Job that the simulator does not model. Such settings are immutable.
+/// Returns the name of a Job setting that the simulator does not model, if `job` uses one. These settings are
+/// immutable, so the result for a Job never changes.
 pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
     let spec = &job["spec"];
     let fields = ["podFailurePolicy", "successPolicy", "backoffLimitPerIndex"];
@@ -19,7 +20,7 @@ pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
     indexed.or_else(|| fields.into_iter().find(|field| !spec[field].is_null()))
 }
 
-/// A controller that records a `NotModelled` warning on objects that no simulated controller can run.
+/// A controller that records a `NotModelled` warning Event on each new Job that uses a feature the simulator lacks.
 #[derive(Debug, Default)]
 pub struct UnmodelledKindWarner;
 

@@ -1,4 +1,4 @@
-//! What the workload controllers share: claiming dependents, creating and deleting pods, and counting replicas.
+//! Helpers shared by the workload controllers, to adopt dependents, create and delete pods, and count replicas.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -16,8 +16,10 @@ use crate::api::{ApiError, ApiServer, ObjectChange, Resource, resource::PODS};
 /// `parallelism` must not exhaust the simulator's memory.
 const MAX_ACTIVE_PODS: i64 = 256;
 
-/// Returns the workloads to reconcile after `change`: the object's current and previous controller and, for an orphan,
-/// those that could adopt it.
+/// Returns the keys of the owners to reconcile after a pod or ReplicaSet has changed.
+///
+/// These are the object's controlling owners before and after the change. If the object has no controlling owner, every
+/// workload that could adopt it is included too.
 pub(super) fn owners_to_reconcile(
     change: &ObjectChange,
     api: &ApiServer,
@@ -42,8 +44,10 @@ fn is_selected_by(object: &Value, owner: &Value) -> bool {
     selects(&owner["spec"]["selector"], &object["metadata"]["labels"])
 }
 
-/// Adopts the orphans among `candidates` that match the selector of `owner`, and releases dependents that no longer
-/// match. Returns the candidates that `owner` then controls. `before_adoption` edits each orphan before it is adopted.
+/// Updates which of the `candidates` belong to `owner`, and returns those that do.
+///
+/// Adopts each orphan that matches the owner's selector, after editing it with `before_adoption`. Releases each
+/// dependent that no longer matches.
 pub(super) fn claim_dependents(
     cluster: &mut ControllerClient,
     owner: &Value,
@@ -90,7 +94,7 @@ pub(super) fn build_pod(owner: &Value) -> Value {
 }
 
 /// Creates `missing_count` copies of `pod` for the workload `owner`, and records an Event for each. Stops at the first
-/// error.
+/// error. The `active_count` pods that `owner` already has count towards [`MAX_ACTIVE_PODS`].
 pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,
@@ -146,8 +150,10 @@ pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Va
     result.map(drop)
 }
 
-/// Sorts pods into deletion order: unscheduled, then pending, then unready pods. Ties are broken by `tie_breaker`, then
-/// by the time since a pod became ready, its restarts and its age.
+/// Sorts pods so that the best ones to delete come first. In order of priority, prefers:
+/// 1. unscheduled pods, then pending pods, then unready pods,
+/// 2. the lowest `tie_breaker` value,
+/// 3. the pod that became ready last, then the pod with the most restarts, then the newest pod.
 pub(super) fn sort_for_deletion<K: Ord>(pods_to_sort: &mut [Arc<Value>], tie_breaker: impl Fn(&Value) -> K) {
     pods_to_sort.sort_by_cached_key(|pod| {
         let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));
@@ -179,7 +185,7 @@ pub(super) fn set_status_counts(object: &mut Value, counts: &[(&str, i64)]) {
     }
 }
 
-/// Removes the condition of type `condition_type`, and appends `condition` if there is one.
+/// Replaces the status condition of type `condition_type` with `condition`. Passing `None` removes the condition.
 pub(super) fn replace_condition(object: &mut Value, condition_type: &str, condition: Option<Value>) {
     let others = object.items("/status/conditions").iter().filter(|it| it["type"] != condition_type);
     let conditions: Vec<Value> = others.cloned().chain(condition).collect();
@@ -191,8 +197,8 @@ pub(super) fn replace_condition(object: &mut Value, condition_type: &str, condit
     }
 }
 
-/// Returns the hash suffix of a ControllerRevision's or ReplicaSet's name: FNV-1, written without vowels like all
-/// generated names.
+/// Hashes a pod template, for the name suffix of a ControllerRevision or ReplicaSet. After a name collision, a higher
+/// `collision_count` gives another hash. Uses FNV-1, encoded without vowels like all generated names.
 pub(super) fn template_hash(data: &Value, collision_count: i64) -> String {
     const HASH_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let text = format!("{data}{collision_count}");

@@ -22,8 +22,8 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the full back-off delay if that much time has not yet passed since `failed_at`. Returns `None` if the
-    /// retry may start.
+    /// Returns the back-off delay if a retry must still wait, or `None` if the retry may start. The delay counts from
+    /// `failed_at`; it is not the time remaining.
     #[must_use]
     pub fn delay_if_backing_off(
         &self,
@@ -34,7 +34,7 @@ impl Backoff {
         (now.duration_since(failed_at) < entry.pause).then_some(entry.pause)
     }
 
-    /// Records a retry at `now` of an attempt that failed at `failed_at`. This lengthens the next back-off delay.
+    /// Records a retry, which lengthens the next back-off delay. `failed_at` is the time of the preceding failure.
     pub fn record_retry(&mut self, failed_at: Timestamp, now: Timestamp) {
         let doubled = |entry: &BackoffEntry| (entry.pause * 2).min(MAX_BACKOFF_DELAY);
         let pause = self.unexpired_entry(failed_at).map_or(INITIAL_BACKOFF_DELAY, doubled);

@@ -35,7 +35,7 @@ pub(super) struct ContainerWorker {
     pub(super) start_at: Option<Timestamp>,
     /// The time at which the container is killed if it has not stopped.
     pub(super) kill_at: Option<Timestamp>,
-    /// The time at which the `preStop` hook ends and the container is sent SIGTERM.
+    /// The time at which to send SIGTERM to the container, once its `preStop` hook has finished.
     pub(super) terminate_at: Option<Timestamp>,
     /// Whether the kubelet has begun to stop the container.
     pub(super) stopping: bool,
@@ -165,7 +165,8 @@ impl ContainerWorker {
         self.reported.restarts = self.restarts;
     }
 
-    /// Returns the container's status as the kubelet last saw it, with `started` and `ready` taken from the probes.
+    /// Returns the container status to report in the pod's status. The state is the one that the kubelet last observed.
+    /// The `started` and `ready` flags reflect the current probe results.
     pub(super) fn reported_status(&self) -> ContainerView {
         let mut view = self.reported.clone();
         let running = match view.state {

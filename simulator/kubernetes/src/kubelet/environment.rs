@@ -218,7 +218,8 @@ fn resolve_env_from(
     Ok(entries.map(|(key, value)| (format!("{prefix}{key}"), text(&value))).collect())
 }
 
-/// Returns the service link variables for the API server and the Services in the pod's namespace.
+/// Returns the environment variables that give a pod the addresses of Services, such as `KUBERNETES_SERVICE_HOST`. They
+/// cover the API server and, unless `enableServiceLinks` is false, the Services in the pod's namespace.
 fn service_links(api: &ApiServer, pod: &Value) -> BTreeMap<String, String> {
     let mut links = BTreeMap::new();
     if let Some(api_service) = api.get(&SERVICES, "default", "kubernetes") {

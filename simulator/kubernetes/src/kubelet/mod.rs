@@ -94,12 +94,12 @@ pub struct Kubelets {
     token: u64,
 }
 
-/// The IDs of a container's two most recent runs, for `kubectl logs`.
+/// The IDs of a container's two most recent instances, for `kubectl logs`. Each restart creates a new instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ContainerRuns {
-    /// The current run, or the last one if the container has exited.
+    /// The ID of the container's most recent instance, whether it is running or has exited.
     pub latest: Option<ContainerId>,
-    /// The run before `latest`.
+    /// The ID of the container's previous instance, which `kubectl logs --previous` reads.
     pub previous: Option<ContainerId>,
 }
 
@@ -204,7 +204,8 @@ impl Kubelets {
         busy
     }
 
-    /// Returns the IDs of the container's last two runs. If several pods had this name, prefers the undeleted one.
+    /// Returns the IDs of a container's two most recent instances. If a pod was deleted and recreated under the same
+    /// name, prefers the pod that still exists.
     #[must_use]
     pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
         let named =
@@ -224,7 +225,7 @@ impl Kubelets {
         workers.find_map(|worker| worker.logs.get(&run).cloned())
     }
 
-    /// Powers a node on or off, or makes its kubelet go down or stop updating mounted files. See [`NodePowerState`].
+    /// Puts a node into the given [`NodePowerState`], for example to power the node off or to stop only its kubelet.
     pub fn set_power(
         &mut self,
         api: &mut ApiServer,
@@ -314,7 +315,8 @@ impl Kubelets {
         });
     }
 
-    /// Runs `work` on the [`PodWorker`] at `location`, creating it if needed. Then schedules the worker's next step.
+    /// Calls `work` with a pod's [`PodWorker`], then schedules that worker's next step. Creates the worker if the pod
+    /// has none yet. Does nothing if the kubelet is down.
     fn with_pod_worker(
         &mut self,
         api: &mut ApiServer,
@@ -369,7 +371,8 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
-/// Whether `worker` already has the pod's `resourceVersion` from `change`, for example because it made the change.
+/// Whether the worker's copy of the pod already reflects `change`, judged by `resourceVersion`. This happens, for
+/// example, when the worker made the change itself.
 fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]

@@ -27,7 +27,8 @@ pub(super) struct PodContext<'a, 'b> {
 pub(super) struct NodeInfo {
     pub(super) name: String,
     pub(super) ip: String,
-    /// A random time offset for this kubelet's periodic heartbeats and container polls (the PLEG relist).
+    /// A random offset that staggers this kubelet's timers, so that the kubelets do not all act at the same instant. It
+    /// applies to heartbeats and to polls of the container runtime.
     pub(super) phase: SignedDuration,
     /// How far the node's clock is ahead of the API server's.
     pub(super) clock_offset: SignedDuration,

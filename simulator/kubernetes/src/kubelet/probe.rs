@@ -39,7 +39,8 @@ impl ProbeKind {
         }
     }
 
-    /// Returns the probe's result until its first attempt: failing (readiness), passing (liveness) or `None` (startup).
+    /// Whether a probe of this kind counts as passing before it has run. A liveness probe does, and a readiness probe
+    /// does not. A startup probe is undecided (`None`).
     fn result_before_first_attempt(self) -> Option<bool> {
         match self {
             Self::Startup => None,
@@ -61,10 +62,10 @@ pub struct ProbeSettings {
     pub grace: Option<i64>,
 }
 
-/// The reason the simulator cannot run a probe or pod as specified.
+/// An error for a pod spec or probe spec that the simulated kubelet cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedSpec {
-    /// The pod uses the named feature, which the simulator does not support.
+    /// The pod uses a feature that the simulator does not model. The string describes the feature.
     #[error("not modelled: {0}")]
     NotModelled(&'static str),
     /// The probe is not `httpGet`, `tcpSocket` or an exec of `etcdctl endpoint health`.
@@ -78,7 +79,7 @@ pub enum UnsupportedSpec {
         port: String,
     },
     /// The probe uses HTTPS; only plain HTTP is modelled.
-    #[error("not modelled: a {0} with scheme HTTPS")]
+    #[error("not modelled: a {0} with scheme HTTPS. The simulator supports only scheme HTTP")]
     Https(&'static str),
 }
 
@@ -136,10 +137,12 @@ fn probe_port_and_path<'a>(
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// If an exec probe's `command` is `etcdctl endpoint health` against localhost, returns the port that it queries.
+/// Parses the port from a probe command that runs `etcdctl endpoint health` against localhost. Returns `None` for any
+/// other command.
 ///
-/// The simulator does not run etcdctl. It sends `GET /health?etcdctl` to that port, which likewise does a linearizable
-/// read and lists alarms. The real command fails on a learner, so `?etcdctl` makes a simulated learner fail too.
+/// The simulator sends `GET /health?etcdctl` to that port instead of running etcdctl. Like the command, this request
+/// does a linearizable read and lists alarms. The `?etcdctl` marker makes the request fail on a learner, as the real
+/// command does.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let arguments = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));
@@ -231,8 +234,8 @@ impl Probe {
         }
     }
 
-    /// Tries to start a probe attempt with the ID `attempt_id`, and returns whether it started. The attempt must be due and
-    /// the probe must be active. For example, a readiness probe is inactive until the startup probe has passed.
+    /// Tries to start a probe attempt, and returns whether it started. The attempt must be due and the probe must be
+    /// active. For example, a readiness probe is inactive until the startup probe has passed.
     pub fn start_attempt(&mut self, target: ProbeTarget, attempt_id: u64, now: Timestamp) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
@@ -256,8 +259,8 @@ impl Probe {
         true
     }
 
-    /// Records the result of the attempt with ID `attempt_id`. Returns `Some(true)` if the probe has just started passing,
-    /// `Some(false)` if it has just started failing, and otherwise `None`.
+    /// Records the result of a probe attempt. Returns `Some(true)` if the probe has just started passing, `Some(false)`
+    /// if it has just started failing, and otherwise `None`.
     pub fn finish_attempt(&mut self, attempt_id: u64, success: bool) -> Option<bool> {
         if self.in_flight != Some(attempt_id) {
             return None;
@@ -284,7 +287,7 @@ impl Probe {
         self.in_flight == Some(attempt_id)
     }
 
-    /// Discards the in-flight attempt, because its container is gone.
+    /// Forgets the probe attempt in flight, so that its result is ignored. Used, for example, when the container exits.
     pub fn abandon_attempt(&mut self) {
         self.in_flight = None;
     }

@@ -1,5 +1,7 @@
-//! Simplifies pod specs for a container runtime that runs no programs. Without a program, unsupported probes, hooks,
-//! volume types and host networking make no difference, so they are replaced or removed instead of being rejected.
+//! Simplifies pod specs for a container runtime that only pretends to run containers, with no program inside.
+//!
+//! The simulated kubelet normally rejects host networking and unsupported probes, hooks and volume types. These
+//! features make no difference without a program, so this module replaces or removes them.
 
 use std::sync::Arc;
 
@@ -10,10 +12,11 @@ use crate::runtime::ContainerRuntime;
 
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
-/// The volume sources that are mounted as an empty directory.
+/// The volume types that are replaced with an empty directory when no program runs in the containers.
 const EMPTY_VOLUME_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
-/// Returns the pod as the kubelet runs it, simplified if `runtime` runs no programs. The stored pod is unchanged.
+/// Returns the pod that the kubelet should run. This is normally `pod` itself. If the containers of `runtime` have no
+/// program inside, it is a copy with unsupported features replaced or removed.
 pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) -> Arc<Value> {
     if runtime.runs_programs() {
         return Arc::clone(pod);
@@ -44,7 +47,8 @@ fn spec_items_mut<'a>(
     pod["spec"].get_mut(field).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
-/// Removes the lifecycle hooks, and turns exec, gRPC and HTTPS probes into probes that the runtime answers.
+/// Removes a container's lifecycle hooks and replaces its unsupported probes. HTTPS probes become HTTP probes. Exec and
+/// gRPC probes become TCP probes.
 fn simplify_probes_and_hooks(container: &mut Value) {
     container["lifecycle"] = Value::Null;
     for kind in PROBE_KINDS {

@@ -108,14 +108,15 @@ pub(super) fn terminate_container(
     container.kill_at = Some(kill_deadline.max(hook_ends + MIN_GRACE_PERIOD));
 }
 
-/// Returns how long the container's `preStop` hook sleeps. The kubelet skips the hook if there is no grace period.
+/// Returns how long the container's `preStop` hook sleeps, or `None` if it has no such hook. Also returns `None` if the
+/// pod was deleted with a grace period of zero, because the kubelet then skips the hook.
 fn pre_stop_sleep(pod: &Value, container: &str) -> Option<SignedDuration> {
     let spec = pod.items("/spec/containers").iter().find(|it| it["name"] == container)?;
     let seconds = spec["lifecycle"]["preStop"]["sleep"]["seconds"].as_i64()?;
     (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| SignedDuration::from_secs(seconds))
 }
 
-/// Whether the container has a lifecycle hook other than a `preStop` hook that sleeps.
+/// Whether the container has a lifecycle hook that the simulator does not model. Only `preStop.sleep` is modelled.
 pub(super) fn has_unmodelled_hook(container: &Value) -> bool {
     let mut hooks = container["lifecycle"].as_object().into_iter().flatten();
     hooks.any(|(name, hook)| name != "preStop" || hook["sleep"].is_null())

@@ -1,7 +1,9 @@
 //! The Deployment controller, which keeps one ReplicaSet per pod template and moves the replicas to the newest one.
 //!
-//! Invariants: a rolling update never requests more than `replicas + maxSurge` pods, and never removes an available pod
-//! below `replicas - maxUnavailable`. `Recreate` creates no pod while an old one may still run.
+//! Invariants:
+//! - A rolling update never requests more than `replicas + maxSurge` pods.
+//! - A rolling update removes an available pod only if at least `replicas - maxUnavailable` pods stay available.
+//! - The `Recreate` strategy creates no new pod while an old pod may still be running.
 
 mod revisions;
 mod rollout;
@@ -79,7 +81,8 @@ fn deployment_of_pod(api: &ApiServer, pod: &Value) -> Option<ObjectKey> {
 /// The working state while one Deployment is reconciled.
 struct DeploymentSync<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
-    /// The Deployment, with the status and the revision annotation that the reconcile writes at its end.
+    /// A working copy of the Deployment. Changes to its status and revision annotation are written to the API server at
+    /// the end of the reconcile.
     deployment: Value,
     spec: DeploymentSpec,
     /// The Deployment's ReplicaSets, oldest first.

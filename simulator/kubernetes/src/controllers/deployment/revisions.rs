@@ -54,7 +54,8 @@ fn template_with_hash(owner: &Value, hash: &str) -> Value {
 }
 
 impl DeploymentSync<'_, '_> {
-    /// Updates the revision number and settings of the ReplicaSet that has the current pod template, if there is one.
+    /// Brings the ReplicaSet of the current pod template up to date, if it exists. The ReplicaSet gets the highest
+    /// revision number, and the Deployment's annotations and `minReadySeconds`.
     pub(super) fn sync_revision(&mut self) -> ApiResult {
         let Some(new) = self.new else { return Ok(()) };
         let mut set = (*self.sets[new]).clone();

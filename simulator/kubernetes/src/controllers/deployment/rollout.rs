@@ -7,7 +7,8 @@ use crate::{
 };
 
 impl DeploymentSync<'_, '_> {
-    /// Takes one rolling update step: grows the new ReplicaSet if `maxSurge` leaves room, or else shrinks the old ones.
+    /// Takes one step of a rolling update. If `maxSurge` leaves room, scales up the new ReplicaSet. Otherwise scales
+    /// down the old ReplicaSets.
     pub(super) fn roll_out(&mut self) -> ApiResult {
         let room = (self.spec.max_replicas - self.sum_over_replica_sets("/spec/replicas")).max(0);
         let current = self.new.map_or(0, |new| self.size(new));
@@ -44,7 +45,8 @@ impl DeploymentSync<'_, '_> {
         if count == 0 { Ok(()) } else { self.resize(set_index, self.size(set_index) - count) }
     }
 
-    /// Scales the old ReplicaSets to zero, and the new one up once all old pods have ended.
+    /// Takes one step of the `Recreate` strategy. Scales the old ReplicaSets to zero. Once all their pods have ended,
+    /// scales up the new ReplicaSet.
     pub(super) fn recreate(&mut self) -> ApiResult {
         for old in self.old_replica_set_indexes() {
             self.scale_down_by(old, self.size(old))?;

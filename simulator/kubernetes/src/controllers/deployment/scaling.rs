@@ -1,4 +1,5 @@
-//! Resizes ReplicaSets, and distributes a change of `spec.replicas` among them in proportion to their sizes.
+//! Scales a Deployment's ReplicaSets. If the Deployment's `spec.replicas` changes during a rolling update, each
+//! ReplicaSet grows or shrinks in proportion to its size.
 
 use std::cmp::Reverse;
 
@@ -29,12 +30,14 @@ impl DeploymentSync<'_, '_> {
         (0..self.sets.len()).filter(|index| self.size(*index) > 0).collect()
     }
 
-    /// Returns the Deployment's `spec.replicas` at the time of a ReplicaSet's last resize.
+    /// Returns the `desired-replicas` annotation of the ReplicaSet at `index`. It records what the Deployment's
+    /// `spec.replicas` was when the ReplicaSet was last resized.
     fn replicas_at_last_resize(&self, index: usize) -> Option<i64> {
         integer_annotation(&self.sets[index], DESIRED_REPLICAS_ANNOTATION)
     }
 
-    /// Applies `spec.replicas` without advancing a rollout.
+    /// Resizes the existing ReplicaSets to match the Deployment's `spec.replicas`. Used instead of a rollout step when
+    /// the Deployment is paused or its `spec.replicas` has changed.
     pub(super) fn scale(&mut self) -> ApiResult {
         let (active, replicas) = (self.non_empty_replica_set_indexes(), self.spec.replicas);
         if active.len() <= 1 {
@@ -79,7 +82,8 @@ impl DeploymentSync<'_, '_> {
         active.into_iter().zip(sizes).try_for_each(|(index, size)| self.resize(index, size))
     }
 
-    /// Returns a ReplicaSet's rounded size when the Deployment scales proportionally to a total of `new_total` pods.
+    /// Returns the new replica count of the ReplicaSet at `index` that keeps its share of the Deployment's pods. For
+    /// example, a ReplicaSet with 3 of 10 pods gets 6 if `new_total` is 20. The result is rounded.
     fn proportional_size(&self, index: usize, new_total: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);

@@ -65,7 +65,8 @@ impl DeploymentSync<'_, '_> {
         self.set_condition("Available", status, reason, message);
     }
 
-    /// Updates the counts and all conditions. Requeues the Deployment for its progress deadline.
+    /// Updates the replica counts and conditions in the Deployment's status. If a rollout is in progress, schedules a
+    /// reconcile for just after its progress deadline.
     pub(super) fn update_rollout_status(&mut self) -> Requeue {
         let before = self.deployment["status"].clone();
         self.update_counts();
@@ -131,7 +132,7 @@ impl DeploymentSync<'_, '_> {
         since?.checked_add(self.spec.progress_deadline?).ok()
     }
 
-    /// Whether the status says that all replicas are updated and available, and that no old one is left.
+    /// Whether the rollout is complete: the status shows all replicas as updated and available, and no old pods.
     pub(super) fn is_complete(&self) -> bool {
         let status = &self.deployment["status"];
         let counts = ["/replicas", "/updatedReplicas", "/availableReplicas"];
@@ -139,7 +140,8 @@ impl DeploymentSync<'_, '_> {
             && integer_at(status, "/observedGeneration") >= self.deployment.generation()
     }
 
-    /// Records a pause or a resumption, so that paused time does not count towards the progress deadline.
+    /// Updates the `Progressing` condition when the Deployment is paused or resumed. This keeps paused time from
+    /// counting towards the progress deadline.
     pub(super) fn update_paused_condition(&mut self) {
         if self.has_progress_reason(ProgressingReason::ProgressDeadlineExceeded) {
             return;

@@ -70,7 +70,8 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
     vec![subset]
 }
 
-/// Adds `targetRef` and `nodeName` to a pod's `endpoint`. Adds `hostname` too if `service` is the pod's subdomain.
+/// Returns `endpoint` with the fields that identify its pod: `targetRef`, `nodeName` and `hostname`. The `hostname` is
+/// set only if the pod's `spec.subdomain` equals the Service's name.
 fn with_pod_fields(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
     endpoint["targetRef"] =
         json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()});

@@ -32,7 +32,8 @@ impl<S, E> Default for DelayedServiceTable<S, E> {
 }
 
 impl<S, E> DelayedServiceTable<S, E> {
-    /// Queues a change to a Service or EndpointSlice, which takes effect no earlier than `visible_at`.
+    /// Queues a change to a Service or EndpointSlice, to take effect no earlier than `visible_at`. The matching
+    /// `parse_*` function converts the changed object into a table entry.
     pub(crate) fn enqueue_change(
         &mut self,
         change: &ObjectChange,

@@ -37,7 +37,8 @@ impl FailureBackoff {
     }
 }
 
-/// Returns when a pod's last container exited. Falls back to when the pod became unready, was deleted or was created.
+/// Returns the time at which a pod finished, which is when its last container exited. If that is unknown, uses the
+/// first known time of these: when the pod became unready, when it was deleted, when it was created.
 fn finish_time(pod: &Value) -> Option<Timestamp> {
     let statuses = pod.items("/status/containerStatuses").iter();
     let exits: Option<Vec<Timestamp>> =

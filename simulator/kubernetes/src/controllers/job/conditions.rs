@@ -11,7 +11,8 @@ use crate::controllers::{
     workload::{integer_at, replace_condition},
 };
 
-/// Pairs of Job condition types. The first is set once the outcome is known, the second once all pods have ended.
+/// The (interim, final) condition types for Job success and for Job failure. The interim condition is set once the
+/// outcome is known. The final condition is set once all pods have ended.
 const OUTCOME_CONDITION_TYPES: [(&str, &str); 2] =
     [(SUCCESS_CRITERIA_MET_CONDITION, "Complete"), (FAILURE_TARGET_CONDITION, "Failed")];
 const SUCCESS_CRITERIA_MET_CONDITION: &str = "SuccessCriteriaMet";

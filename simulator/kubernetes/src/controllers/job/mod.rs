@@ -1,7 +1,8 @@
 //! The Job controller, which runs pods until enough have succeeded or a limit is exceeded.
 //!
-//! Invariants: each pod is counted once, even if it is deleted, because it keeps a finalizer until the status lists it.
-//! A Job becomes `Complete` or `Failed` only after all its pods have ended.
+//! Invariants:
+//! - Each pod is counted once. A finalizer keeps a deleted pod around until the Job's status lists the pod.
+//! - A Job becomes `Complete` or `Failed` only after all its pods have ended.
 
 mod backoff;
 mod cleanup;
@@ -79,7 +80,7 @@ fn is_managed_externally(job: &Value) -> bool {
 struct JobSync<'a, 'c> {
     cluster: &'a mut ControllerClient<'c>,
     stored: Arc<Value>,
-    /// The Job, with the status that has not been written yet.
+    /// A working copy of the Job. Its status may have changes that are not yet written to the API server.
     job: Value,
     pods: Vec<Arc<Value>>,
     backoff: &'a mut FailureBackoff,
@@ -117,7 +118,8 @@ impl JobSync<'_, '_> {
         Ok(again?.earliest(deadline.map_or(Requeue::No, Requeue::At)))
     }
 
-    /// Creates or deletes pods. Requeues the Job if a backoff delays a replacement.
+    /// Creates or deletes pods to reach the Job's desired number of active pods. During the backoff after a pod
+    /// failure, postpones pod creation and returns the time at which to try again.
     fn manage_pods(&mut self) -> ApiResult<Requeue> {
         let mut active = self.active_pods();
         let count = count_matching(&active, |_| true);

@@ -1,7 +1,10 @@
 //! Counts a Job's pods, and writes its status.
 //!
-//! Invariants: a pod that has ended is listed in `status.uncountedTerminatedPods` before it loses its finalizer, and is
-//! added to `succeeded` or `failed` afterwards. A write that fails in between therefore changes no count.
+//! Invariants: each ended pod is counted exactly once, even if an API write fails. Counting therefore takes three
+//! steps:
+//! 1. List the pod in `status.uncountedTerminatedPods`.
+//! 2. Remove the pod's finalizer.
+//! 3. Take the pod off that list, and increment `status.succeeded` or `status.failed` in the same write.
 
 use serde_json::{Value, json};
 
@@ -58,7 +61,8 @@ impl JobSync<'_, '_> {
         Ok(())
     }
 
-    /// Returns the Job's status counter for `pod` (`succeeded` or `failed`), or `None` if the pod has not ended.
+    /// Returns the name of the Job status field that counts `pod`: `succeeded` or `failed`. Returns `None` if the pod
+    /// does not count as ended yet.
     fn status_counter_for_pod(&self, pod: &Value) -> Option<&'static str> {
         let is_given_up = self.replaces_terminating_pods() || self.is_outcome_decided();
         match pods::phase(pod) {

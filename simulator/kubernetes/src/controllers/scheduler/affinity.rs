@@ -38,9 +38,10 @@ fn node_matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Finds the required anti-affinity terms that keep `pod` away from the pods in `placed`. A term may come from `pod` or
-/// from a placed pod. Returns pairs of a term and the placed pod's node. `pod` must not be scheduled in that node's
-/// topology domain, as defined by the term.
+/// Returns the topology domains (such as zones) that required pod anti-affinity forbids for `pod`.
+///
+/// Each domain is given as a pair: the anti-affinity term, and the node of the conflicting pod. The terms of both `pod`
+/// and the `placed` pods count.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PodWithNode],
@@ -56,7 +57,8 @@ pub(super) fn anti_affinity_conflicts<'a>(
     placed.iter().flat_map(by).collect()
 }
 
-/// Whether anti-affinity allows `node`. Each conflict is a term and a node whose topology domain the term forbids.
+/// Whether `node` is outside all topology domains that pod anti-affinity forbids. `conflicts` lists those domains, as
+/// returned by [`anti_affinity_conflicts`].
 pub(super) fn satisfies_anti_affinity(node: &Value, conflicts: &[(&Value, &Value)]) -> bool {
     !conflicts.iter().any(|(term, place)| in_same_topology_domain(term, node, place))
 }

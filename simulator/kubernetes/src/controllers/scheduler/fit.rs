@@ -46,8 +46,8 @@ impl fmt::Display for FilterFailure {
     }
 }
 
-/// An index of the pods that already have a node, used to find a node for one pending pod. One index serves all
-/// candidate nodes. Rebuilding it for each node would be slow with thousands of pods and dozens of nodes.
+/// The pods that already have a node, indexed for the scheduler's filters. The index is built once for a pending pod
+/// and reused for every candidate node, because rebuilding it would be slow with thousands of pods.
 pub(super) struct ScheduledPods<'a> {
     pub(super) placed: &'a [PodWithNode],
     by_node: BTreeMap<&'a str, Vec<&'a PodWithNode>>,
@@ -157,7 +157,8 @@ fn can_reach_volumes(cluster: &ControllerClient, node: &Value, claims: &PodVolum
     claims.bound.iter().all(reached)
 }
 
-/// Whether `node` can get volumes for the pod's unbound PVCs: no PVC's `selected-node` annotation names another node.
+/// Whether the pod's unbound PVCs can be provisioned for `node`. Each PVC's `selected-node` annotation must be absent
+/// or name this node.
 fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
     claims.unbound.iter().all(|claim| {
         claim.annotation(SELECTED_NODE_ANNOTATION).is_none_or(|selected| selected == node.name())

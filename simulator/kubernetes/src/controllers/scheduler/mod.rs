@@ -27,7 +27,7 @@ use crate::api::{
     resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES},
 };
 
-/// The PVC annotation in which the scheduler names the node to provision the volume for.
+/// The PVC annotation that tells the provisioner which node the scheduler chose for the PVC's pod.
 pub(super) const SELECTED_NODE_ANNOTATION: &str = "volume.kubernetes.io/selected-node";
 /// The maximum backoff, in seconds, before an unschedulable pod is retried. The backoff starts at 1 s.
 const MAX_BACKOFF_SECONDS: i64 = 10;
@@ -151,7 +151,8 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
     Ok(NodeChoice { node: node.to_owned(), unbound: claims.unbound })
 }
 
-/// Returns the unfinished pods, other than `except`, that are bound to a node or waiting for volumes on one.
+/// Returns the pods that occupy a node, each with its node. Skips finished pods and the pod `except`. A pod that is
+/// still waiting for its volumes occupies the node that was selected for its PVCs.
 fn placed_pods(
     cluster: &ControllerClient,
     nodes: &[Arc<Value>],
@@ -178,7 +179,8 @@ fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<Str
     })
 }
 
-/// Binds the pod to the chosen node. If it has unbound PVCs, only sets their `selected-node`, to start provisioning.
+/// Binds the pod to the chosen node, if all of the pod's PVCs are bound. Otherwise sets the `selected-node` annotation
+/// on the unbound PVCs, which starts their provisioning.
 fn bind_pod_or_select_pvc_node(
     cluster: &mut ControllerClient,
     pod: &Value,

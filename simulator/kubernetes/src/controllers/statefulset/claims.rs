@@ -24,14 +24,16 @@ impl PvcRetentionPolicy {
     }
 }
 
-/// Whether the PVC is owned by an earlier pod of the same name and will be garbage collected.
+/// Whether the PVC is owned by a deleted pod that was also named `pod_name`. Such a PVC will be garbage collected.
 pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
     has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
-/// Returns the owner references that the PVC `claim` must have under the StatefulSet's retention policy, or `None` if
-/// no update is needed. The last three arguments describe the PVC's pod. `pod_uid` is empty if the pod does not exist
-/// yet. `in_ordinal_range` is false if the pod is being removed by a scale-down.
+/// Returns the owner references that a PVC needs under the StatefulSet's retention policy, or `None` if the PVC needs
+/// no update.
+///
+/// - `pod_name` and `pod_uid` identify the PVC's pod. `pod_uid` is empty if the pod does not exist yet.
+/// - `in_ordinal_range` is false if a scale-down is removing the pod.
 pub(super) fn updated_pvc_owner_references(
     claim: &Value,
     set: &Value,

@@ -132,7 +132,9 @@ fn sync_stateful_set(
     Ok(requeue_for_min_ready_seconds(&state.spec, pods, cluster.now()))
 }
 
-/// Requeues a StatefulSet with `minReadySeconds` after that delay, unless exactly `replicas` pods are available.
+/// Schedules another reconcile after `minReadySeconds`, if the number of available pods differs from `replicas`.
+///
+/// A ready pod becomes available just by waiting, so no watch event would trigger that reconcile.
 fn requeue_for_min_ready_seconds(
     spec: &StatefulSetSpec,
     pods: &[Arc<Value>],

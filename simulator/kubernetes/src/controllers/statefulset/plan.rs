@@ -28,8 +28,10 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent. With
-    /// `Some(0)`, every new pod uses the latest ControllerRevision. With `None`, a new pod may still use the old one.
+    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent.
+    ///
+    /// `None` differs from `Some(0)`: with `None`, a rolling update recreates any of the first `status.currentReplicas`
+    /// pods from the old ControllerRevision.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,
@@ -59,7 +61,7 @@ impl StatefulSetSpec {
     }
 }
 
-/// One action of the StatefulSet controller. Steps run in order, and the first failure skips the remaining ones.
+/// One planned action of the StatefulSet controller. Actions run in order until one fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StatefulSetAction {
     /// Create the PVCs and the pod of this ordinal.
@@ -67,11 +69,11 @@ pub(super) enum StatefulSetAction {
     Delete(String),
     /// Create the missing PVCs of the pending pod with this ordinal.
     EnsureClaims(i64),
-    /// Restore the labels, volumes and PVC owner references of the pod with this ordinal.
+    /// Correct any wrong identity labels, volumes or PVC owner references of the pod with this ordinal.
     Repair(i64),
-    /// Update the PVC owner references of the pod with this ordinal before a scale-down, as the retention policy says.
+    /// Apply the retention policy to the PVCs of this ordinal, before a scale-down deletes their pod.
     RetainClaims(i64),
-    /// Delete the pod of this name for a rolling update.
+    /// Delete the named pod as part of a rolling update. A later reconcile recreates it.
     Replace(String),
 }
 
@@ -104,8 +106,10 @@ impl StatefulSetPods {
     }
 }
 
-/// Returns the pod and PVC actions that a StatefulSet needs next. `stale_pvc_ordinals` lists the ordinals whose PVC is still owned
-/// by a deleted pod. Such a PVC will be garbage collected, so its ordinal gets no new pod until the PVC is gone.
+/// Returns the pod and PVC actions that a StatefulSet needs next.
+///
+/// `stale_pvc_ordinals` lists the ordinals whose PVC is still owned by a deleted pod. Such a PVC will be garbage
+/// collected, so its ordinal gets no new pod until the PVC is gone.
 pub(super) fn plan_stateful_set_actions(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
@@ -222,8 +226,10 @@ fn first_unavailable_pod_name<'a>(
     all.find(|pod| is_unavailable(pod, spec, now)).map(|pod| pod.name())
 }
 
-/// Picks the pod that a rolling update replaces next: the outdated pod with the highest ordinal. Returns `None` if no
-/// pod is outdated. Also returns `None`, to make the update wait, until all pods with higher ordinals are available.
+/// Plans the next step of a rolling update: replacing the outdated pod with the highest ordinal.
+///
+/// Returns `None` if no pod at or above the partition is outdated, or if the update must wait. The update waits until
+/// all pods with higher ordinals are available.
 fn plan_rolling_update(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,

@@ -35,9 +35,10 @@ pub struct VolumeBinder {
 
 struct PendingProvision {
     ready: Timestamp,
-    /// The PVC's `resourceVersion` when provisioning started. If the PVC changes during provisioning, real Kubernetes
-    /// hits a write conflict and binds the volume only at its next periodic resync. This field lets the simulator
-    /// detect such a change and delay binding in the same way.
+    /// The PVC's `resourceVersion` when provisioning started, used to detect a change during provisioning.
+    ///
+    /// In real Kubernetes, such a change causes a write conflict, which delays binding until the next periodic resync.
+    /// The simulator imitates that delay.
     resource_version: String,
 }
 
