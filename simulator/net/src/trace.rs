@@ -68,7 +68,7 @@ impl Trace {
         self.inner.lock().hash
     }
 
-    /// Returns the retained lines whose position is `first_index` or later.
+    /// Returns the trace lines from `first_index` onward, except old lines that the trace has already discarded.
     #[must_use]
     pub fn lines_since(&self, first_index: u64) -> Vec<TraceLine> {
         let record = self.inner.lock();

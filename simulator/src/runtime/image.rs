@@ -99,11 +99,11 @@ impl EtcdImages {
     }
 }
 
-/// Returns the command line of an etcd container: its `command` plus `args`, or plain `etcd` if both are empty. Fails
-/// unless the first word is `etcd` or its full path. This applies even if only `args` is set, because the official
-/// image has no entrypoint.
+/// Returns the command line of an etcd container, which defaults to plain `etcd`. Fails if the container runs any other
+/// executable.
 fn etcd_argv(launch_spec: &ContainerLaunchSpec) -> Result<Vec<String>, StartFailed> {
     const ETCD_BINARY_PATH: &str = "/usr/local/bin/etcd";
+    // The official image has no entrypoint, so the first word is the executable even if only `args` is set.
     match launch_spec.argv.first().map(String::as_str) {
         None => Ok(vec![ETCD_BINARY_PATH.to_owned()]),
         Some("etcd" | ETCD_BINARY_PATH) => Ok(launch_spec.argv.clone()),
@@ -124,12 +124,14 @@ async fn run_etcdutl(program: &ContainerLaunchSpec) -> Result<(), String> {
     }
     let [_, snapshot, restore, file, arguments @ ..] = program.argv.as_slice() else {
         return Err(
-            "not modelled: etcdutl commands other than `version` and `snapshot restore FILE`"
+            "not modelled: the simulated etcdutl supports only `version` and `snapshot restore FILE`"
                 .to_owned(),
         );
     };
     if (snapshot.as_str(), restore.as_str()) != ("snapshot", "restore") {
-        return Err(format!("not modelled: etcdutl {snapshot} {restore}"));
+        return Err(format!(
+            "not modelled: the simulator cannot run `etcdutl {snapshot} {restore}`"
+        ));
     }
     let missing = || format!("open {file}: no such file or directory");
     let (folder, name) = file.rsplit_once('/').ok_or_else(missing)?;

@@ -93,7 +93,8 @@ struct ContainerState {
     pod_uid: String,
     process: Box<dyn Process>,
     ended: bool,
-    /// Whether this is a sidecar that does nothing. When such a container exits, the pod's simulated host stays up.
+    /// Whether the container is an idle sidecar, which runs no program. Stopping it leaves the pod's tasks and
+    /// connections intact.
     is_sidecar: bool,
 }
 
@@ -128,7 +129,8 @@ impl SimRuntime {
         Self { net, clock, wake, inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// Sets the firewall to which each node's address is added, so that NetworkPolicies do not block kubelet probes.
+    /// Sets the firewall that enforces NetworkPolicies. The runtime registers each node's address with the firewall, so
+    /// that kubelet probes are not blocked.
     #[must_use]
     pub fn with_firewall(self, firewall: Arc<Mutex<Firewall>>) -> Self {
         self.inner.lock().firewall = firewall;
@@ -163,7 +165,7 @@ impl SimRuntime {
         pods.filter(|pod| pod.sandbox.namespace == namespace).map(|pod| pod.host).collect()
     }
 
-    /// Returns the network host from which the node's kubelet sends probes.
+    /// Returns the ID of `node` on the simulated network. The node's kubelet sends its probes from this host.
     #[must_use]
     pub fn node_host_id(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()
@@ -175,7 +177,8 @@ impl SimRuntime {
         self.inner.lock().volumes.persistent_disk(volume)
     }
 
-    /// Starts or ends an outage of the image registry. Nodes do not cache images.
+    /// Starts or ends an outage of the image registry. During an outage, every container start fails with
+    /// `ErrImagePull`, because simulated nodes do not cache images.
     pub fn set_registry_down(&self, down: bool) {
         self.inner.lock().registry_down = down;
     }
@@ -194,8 +197,10 @@ impl SimRuntime {
         true
     }
 
-    /// Grows the database of `pod`'s etcd cluster to a simulated size of `bytes`. Passing 0 undoes the growth, like a
-    /// delete followed by compaction. Returns `false` if no member is serving in `pod` or there is no leader.
+    /// Pads the database of `pod`'s etcd cluster to a simulated size of `bytes`. A size of 0 removes the padding, as if
+    /// the data were deleted and compacted.
+    ///
+    /// Returns `false` if no member is serving in `pod`, or if the cluster has no leader.
     #[must_use]
     pub fn grow_database(&self, namespace: &str, pod: &str, bytes: u64) -> bool {
         self.with_main_process(namespace, pod, |process| process.grow_database(bytes))

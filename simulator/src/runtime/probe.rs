@@ -15,7 +15,8 @@ use tokio::{
 pub use crate::compat::runtime_probe::*;
 use crate::kubernetes::runtime::HttpProbe;
 
-/// Sends an HTTP probe to the pod at `pod_address`, over the stream that `connect_future` opens. Returns the HTTP status code.
+/// Sends a kubelet HTTP probe to `pod_address`, and returns the HTTP status code. `connect_future` must open the
+/// connection to that address.
 ///
 /// # Errors
 /// If the connection fails or the probe times out. The message is the one that a real kubelet reports.

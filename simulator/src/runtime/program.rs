@@ -42,7 +42,8 @@ pub trait Process: Send {
         None
     }
 
-    /// Grows the etcd database to `bytes`; 0 undoes the growth. Returns `false` if the process serves no database.
+    /// Pads the etcd database to a simulated size of `bytes`. A size of 0 removes the padding. Returns `false` if the
+    /// process is not serving an etcd database.
     fn grow_database(&self, _bytes: u64) -> bool {
         false
     }
@@ -61,7 +62,8 @@ pub trait Process: Send {
     /// Does nothing by default, because most programs read these files only at startup.
     fn refresh_files(&self, _changed: BTreeMap<String, Vec<u8>>) {}
 
-    /// Returns the HTTP status that a kubelet probe would get, or `None` if only a probe over the network can tell.
+    /// Predicts the HTTP status of a kubelet probe without using the network. `None` means that the caller must send a
+    /// real probe.
     fn status_at_once(&self, _probe: &HttpProbe) -> Option<u16> {
         None
     }

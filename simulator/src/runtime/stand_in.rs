@@ -7,8 +7,8 @@ use super::Images;
 pub enum ImageSubstitute {
     /// The container idles until it is terminated.
     Idles,
-    /// The container runs the given simulated program, without access to persistent volumes. Files that the program
-    /// writes to `emptyDir` volumes are visible to containers that start later in the same pod.
+    /// The container runs a replacement program, for example to act as an init container. The program can leave files
+    /// in `emptyDir` volumes for the pod's later containers. It cannot mount persistent volumes.
     Prepares(Box<dyn Images>),
 }
 

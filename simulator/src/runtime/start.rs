@@ -55,8 +55,8 @@ impl RuntimeState {
             }
             Some(ImageSubstitute::Prepares(_)) if has_data => {
                 return Err(failed(
-                    "not modelled: mounting a PersistentVolume in this container, whose image the \
-                     simulator replaces with a stub",
+                    "not modelled: the simulator runs a substitute for this container's image, \
+                     and the substitute cannot mount a PersistentVolume",
                 ));
             }
             Some(ImageSubstitute::Prepares(images)) => images.start(start)?,
@@ -68,8 +68,8 @@ impl RuntimeState {
         Ok((id, pod.host))
     }
 
-    /// Returns the files that `container` can read, keyed by path. These are its mounted ConfigMaps and Secrets. Files
-    /// that earlier containers of the pod wrote are included too, if they are in a directory that `container` mounts.
+    /// Returns the files in the volumes that `container` mounts, keyed by path. The files come from ConfigMaps, from
+    /// Secrets, and from earlier containers of the same pod.
     fn files_visible_to_container(
         &self,
         pod_uid: &str,

@@ -22,7 +22,7 @@ struct StoredObject {
     modified: Timestamp,
 }
 
-/// A bucket setting that rejects uploads without a certain header. Tests enable it as a fault.
+/// A requirement that a bucket places on uploads: a checksum or server-side encryption. Tests enable a rule as a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadRule {
     /// Object Lock is enabled, so every upload and part must have a checksum.

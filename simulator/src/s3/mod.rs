@@ -60,7 +60,8 @@ impl S3 {
         Self { bucket, fault: Arc::default(), fault_source: None, clock }
     }
 
-    /// Makes the server take its latency and faults from `fault_source`. [`S3::set_fault`] takes precedence.
+    /// Makes the server ask `fault_source` for the latency and fault of each request. A fault set with
+    /// [`S3::set_fault`] overrides the one from `fault_source`.
     #[must_use]
     pub fn with_fault_source(self, fault_source: Arc<dyn S3FaultSource>) -> Self {
         Self { fault_source: Some(fault_source), ..self }

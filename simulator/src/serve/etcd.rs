@@ -14,7 +14,8 @@ use crate::{
     world::Platform,
 };
 
-/// The etcd version to simulate by default: the newest for which the project has recordings of real etcd.
+/// The etcd version to simulate by default. It is the newest version whose real responses were recorded for the
+/// simulator's tests.
 const DEFAULT_ETCD_VERSION: Version = Version::new(3, 6, 16);
 const MAX_STANDALONE_MEMBERS: u8 = 9;
 
@@ -29,7 +30,7 @@ pub struct StandaloneEtcdSpec {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "cannot parse {0:?} as SIZE or SIZE@VERSION (for example 3@3.5.21). \
-     The etcd cluster must have 1 to {MAX_STANDALONE_MEMBERS} members"
+     SIZE is the number of etcd members, from 1 to {MAX_STANDALONE_MEMBERS}"
 )]
 pub struct ParseClusterSpecError(String);
 

@@ -79,7 +79,8 @@ impl TemporaryKubeconfig {
     }
 }
 
-/// Whether the kubeconfig at `path` names a server that accepts connections, other than this server (`own_address`).
+/// Whether the kubeconfig at `path` points to another server that is still running. `own_address` is the address of
+/// this process's API server.
 fn is_used_by_other_server(path: &Path, own_address: SocketAddr) -> bool {
     let text = fs::read_to_string(path).unwrap_or_default();
     let server =

@@ -29,8 +29,8 @@ pub enum MemberStartError {
          for example http://127.0.0.9:2379"
     )]
     Address,
-    /// The member's network host could not be created.
-    #[error("start the member: {0}")]
+    /// The member could not be added to the loopback network.
+    #[error("start the simulated etcd member: {0}")]
     Start(#[source] io::Error),
     #[error("install the SIGINT and SIGTERM handlers: {0}")]
     Signals(#[source] io::Error),

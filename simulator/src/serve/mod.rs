@@ -161,6 +161,7 @@ fn print_banner(
         out,
         "A simulated Kubernetes cluster with {nodes} nodes listens on http://{address}.
 Pods whose image is REGISTRY/etcd:vX.Y.Z run a simulated etcd of that version.
+To connect and start the operator, run in another terminal:
 
   export KUBECONFIG={path}
   kubectl get nodes

@@ -42,10 +42,11 @@ use crate::{
 /// The operator's container image in simulated worlds.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
-/// Holds the interceptor, once one is set, that injects faults into the API calls of all backup and restore pods.
+/// A set-once cell for the [`Interceptor`] that injects faults into the API calls of all backup and restore pods.
 pub(super) type AgentInterceptorSlot = Arc<OnceLock<Arc<dyn Interceptor>>>;
 
-/// A function that wraps or replaces the volume that an agent sees at a mount path.
+/// A function that wraps or replaces a volume of a backup or restore pod. It takes the mount path and the original
+/// volume, and returns the volume to use.
 pub type VolumeWrapper = dyn Fn(&str, Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync;
 
 pub(super) type VolumeWrapperSlot = Arc<OnceLock<Arc<VolumeWrapper>>>;
@@ -58,7 +59,7 @@ pub(super) struct EtcdAndAgentImages {
     pub(super) volume_wrapper: VolumeWrapperSlot,
 }
 
-/// The subset of the operator's command line that agent pods use.
+/// The command line of a backup or restore pod, which is a subset of the operator's command line.
 #[derive(Parser)]
 struct AgentCommandLine {
     #[command(subcommand)]
@@ -189,7 +190,8 @@ fn open_secret_volume(
     Ok(Arc::new(folder))
 }
 
-/// Exposes a simulated volume as an `ObjectStore`. An etcd data directory on it contains only `member/snap/db`.
+/// Exposes a simulated volume as an `ObjectStore`. Each etcd data directory is listed as a single object,
+/// `DIR/member/snap/db`.
 #[derive(Clone, Debug)]
 struct DiskObjectStore(Disk);
 

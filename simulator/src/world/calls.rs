@@ -24,9 +24,9 @@ pub const ETCD_READ_METHODS: [&str; 7] =
 pub struct ClientCallCounts {
     /// Requests to the API server, by verb and resource: `PATCH statefulsets/scale`.
     pub kubernetes: BTreeMap<String, u64>,
-    /// Calls to etcd members, by method: `MemberAdd`.
+    /// The number of calls to etcd members, keyed by gRPC method, such as `MemberAdd`.
     pub etcd: BTreeMap<String, u64>,
-    /// The RBAC permissions that the client's requests needed.
+    /// Every RBAC permission that the client has needed so far.
     pub accesses: BTreeSet<RbacAccess>,
 }
 

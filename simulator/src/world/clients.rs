@@ -1,4 +1,5 @@
-//! Builds unmodified `kube::Client` and `etcd_client::Client` instances on top of a world's network.
+//! Builds real Kubernetes and etcd clients (`kube` and `etcd-client`) that connect over the simulated cluster's
+//! network.
 
 use etcd_client::{Channel, Client, Error};
 use http::{HeaderValue, Request, Response, header::USER_AGENT};

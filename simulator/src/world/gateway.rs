@@ -29,16 +29,17 @@ use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 /// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
 const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
-/// The interval and timeout of the HTTP/2 pings that the gateway sends to detect an unresponsive etcd member. The
-/// proxied program's own pings cannot detect one, because they end at the gateway. 10 s is grpc-go's minimum.
+/// The interval and timeout of the gateway's HTTP/2 keepalive pings to etcd members. 10 s is grpc-go's minimum.
+///
+/// The gateway answers the proxied program's pings itself, so only its own pings can detect an unresponsive member.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A proxy through which a real program, running outside the simulation, connects to simulated hosts.
 #[derive(Clone)]
 pub struct Gateway {
-    /// Opens connections from the program's simulated host.
+    /// Opens connections inside the simulation on behalf of the external program that uses this gateway.
     pub connector: Connector,
-    /// Counts and intercepts the program's calls, if set.
+    /// If set, counts and intercepts the Kubernetes and etcd calls that pass through this gateway.
     pub tap: Option<ClientInstrumentation>,
 }
 
@@ -46,8 +47,8 @@ impl Gateway {
     /// The proxied ports: the API server's, and etcd's client, peer and metrics ports.
     pub const PROXIED_PORTS: [u16; 4] = [API_PORT, 2379, 2380, 2381];
 
-    /// Forwards the connection `caller` to the simulated host at the address that the real program dialed. Runs until
-    /// either side closes the connection.
+    /// Proxies one TCP connection from an external program into the simulation, until either side closes it. The
+    /// destination is the simulated host whose address the program dialed.
     ///
     /// # Errors
     /// If that host is unreachable, or I/O fails on either side. The program then sees its connection close.
@@ -89,7 +90,8 @@ async fn proxy_kubernetes(
     Ok(server::conn::http1::Builder::new().serve_connection(TokioIo::new(caller), service).await?)
 }
 
-/// Converts a protobuf request body to JSON. Go clients send protobuf where they can, but interceptors read JSON.
+/// Converts a protobuf request body to JSON, and addresses the request to `api_server`. Go clients send protobuf where
+/// they can, but interceptors read JSON.
 async fn protobuf_body_to_json(
     request: Request<Incoming>,
     api_server: SocketAddr,

@@ -231,7 +231,8 @@ async fn rewrite_response(
     Ok(Response::from_parts(head, body))
 }
 
-/// Stalls a watch while `stall` is true, then ends it with a 410 "too old resource version" error.
+/// Wraps a watch response so that it can be stalled. Events stop when `stall` becomes `true`. When `stall` becomes
+/// `false` again, the watch ends with a 410 "too old resource version" error.
 fn stall_watch(
     response: Response<BoxedResponseBody>,
     stall: Option<watch::Receiver<bool>>,
@@ -283,8 +284,8 @@ fn rewrite_watch(
     })
 }
 
-/// Buffers a `chunk` of a watch stream in `line_buffer`. Removes each complete line from that buffer, passes it through
-/// `rewriter`, and returns the results. An incomplete last line stays in `line_buffer` for the next call.
+/// Appends a `chunk` of a watch stream to `line_buffer`. Removes each complete line from the buffer, passes it through
+/// `rewriter`, and returns the results. An incomplete last line stays in the buffer for the next call.
 fn rewrite_complete_lines(line_buffer: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
     line_buffer.extend_from_slice(chunk);
     let end = line_buffer.iter().rposition(|byte| *byte == b'\n');

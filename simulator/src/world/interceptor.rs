@@ -86,12 +86,14 @@ pub trait Interceptor: Send + Sync {
         None
     }
 
-    /// Redirects a connection to the etcd member `host`: returns another member to try first, or `None` for no change.
+    /// Returns the host name of an etcd member to dial instead of `host`, or `None` for no redirection. If that member
+    /// is unreachable, the client falls back to `host`.
     fn member(&self, _host: &str) -> Option<String> {
         None
     }
 
-    /// Returns the store that the process uses for the volume mounted at `path`: `folder`, or a substitute for it.
+    /// Lets the interceptor wrap or replace the volume mounted at `path`. `folder` is the original volume, which the
+    /// default implementation returns unchanged.
     fn folder(&self, _path: &str, folder: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         folder
     }
@@ -102,16 +104,16 @@ pub trait Interceptor: Send + Sync {
         None
     }
 
-    /// Returns a switch that stalls the process's Kubernetes watches while its value is `true`. When the value returns
-    /// to `false`, the stalled watches fail with 410 Gone, so the client has to list again.
+    /// Returns a channel that controls whether the process's Kubernetes watches are stalled. Sending `true` stops their
+    /// events. Sending `false` afterwards ends them with 410 Gone, so the client has to list again.
     fn silence(&self) -> Option<watch::Receiver<bool>> {
         None
     }
 }
 
 impl OutgoingCall {
-    /// Whether an interceptor may replace this call's request body. Allowed for all writes. Also allowed for etcd's
-    /// `Range`, so that an interceptor can change whether a read is linearizable.
+    /// Whether an interceptor may replace this call's request body, which is true for writes and for etcd's `Range`.
+    /// Replacing a `Range` body lets an interceptor change whether the read is linearizable.
     pub(super) fn has_replaceable_body(&self) -> bool {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }

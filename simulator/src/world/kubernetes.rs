@@ -27,7 +27,8 @@ use crate::{
     net::{ConnectionFilter, HostId, Listener},
 };
 
-/// Signs a certificate for the simulated cert-manager, using the operator's own CA code.
+/// Issues a server certificate signed by `ca`, using the operator's own TLS code. The simulated cert-manager calls this
+/// function.
 pub(super) fn sign_certificate(
     ca: PemKeyPair,
     subject_alt_names: &[String],
@@ -154,7 +155,8 @@ impl World {
         })
     }
 
-    /// Powers a node on or off. Other [`NodePowerState`]s break only the kubelet and leave the containers running.
+    /// Powers a node on or off, or injects a kubelet fault such as [`NodePowerState::KubeletDown`]. A kubelet fault
+    /// leaves the node's containers running.
     pub fn set_node_power(&self, node: &str, power: NodePowerState) {
         self.with_control_plane(|plane, api, runtime, now| {
             plane.set_node_power_state(api, runtime, now, node, power);
@@ -187,11 +189,13 @@ impl World {
     }
 }
 
-/// Returns the operator's CRDs, after installing them in a throwaway API server to initialize the CEL parser. The
-/// parser builds its global tables once per process. If that happened inside the first simulation, that simulation
-/// could differ from later ones with the same seed.
+/// Returns the operator's CRDs, and initializes the CEL parser as a side effect.
+///
+/// The parser builds global tables on first use. If only the first simulation in a process did that work, it could
+/// differ from later simulations with the same seed.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
+    // Installing the CRDs in a throwaway API server runs the CEL parser.
     let mut server = ApiServer::new_at_time(0, Timestamp::UNIX_EPOCH);
     let now = Timestamp::UNIX_EPOCH;
     for crd in &crds {

@@ -1,4 +1,5 @@
-//! Simulates the HTTP server and the shutdown of the log archiver, the pod that continuously backs up etcd's writes.
+//! Provides the log archiver with a simulated HTTP server and shutdown signal. The log archiver is the pod that
+//! continuously backs up etcd's writes.
 //!
 //! Kubelet probes normally call the archiver's HTTP handler directly. They use the network only during a network fault.
 
@@ -23,7 +24,8 @@ use crate::{
 pub(super) struct HttpHandlerSlot(Arc<OnceLock<RequestHandler>>);
 
 impl HttpHandlerSlot {
-    /// Returns the callback with which the log archiver starts its HTTP server, listening on the simulated `host`.
+    /// Returns a callback that starts the log archiver's HTTP server on the simulated `host`. The callback also stores
+    /// the request handler in this slot.
     pub(super) fn http_server_starter(
         &self,
         net: &Arc<dyn Net>,

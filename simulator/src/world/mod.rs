@@ -1,4 +1,4 @@
-//! Assembles a [`World`]: a simulated Kubernetes cluster, its pods, and Kubernetes and etcd clients on one network.
+//! Defines [`World`], a simulated Kubernetes cluster together with the network that its pods and clients share.
 //!
 //! The caller supplies the network, the clock and the container runtime. Each may be simulated or real. The clients are
 //! the real client libraries, and they reach servers only through the supplied network.
@@ -79,9 +79,9 @@ pub struct WorldOptions {
     pub nodes: usize,
     /// The delays of the simulated control plane.
     pub timings: Timings,
-    /// Which nodes can attach each volume, and whether the cluster has a separate control plane node.
+    /// The cluster's layout: which nodes can attach each volume, and whether the control plane has its own node.
     pub places: ClusterTopology,
-    /// Whether the worker nodes are tainted, and how far their clocks may be off.
+    /// The taint and clock skew settings of the worker nodes.
     pub workers: WorkerOptions,
 }
 
@@ -108,19 +108,20 @@ pub struct Platform {
     pub trace: Trace,
 }
 
-/// The handles that a [`World`] passes to its container runtime.
+/// The shared cluster services, such as DNS and the firewall, that a [`World`] provides to its container runtime.
 pub struct RuntimeContext {
     pub resolver: Arc<dyn Resolve>,
     /// The name resolver for containers. It also translates a Service's cluster IP to one of its endpoints.
     pub names: WorldResolver,
     /// Wakes the kubelets. The container runtime notifies it when it has new container events.
     pub wake: Arc<Notify>,
-    /// The firewall that enforces NetworkPolicies. The runtime adds the nodes' addresses, so that probes are allowed.
+    /// The firewall that enforces NetworkPolicies. The container runtime registers each node's address with it, so that
+    /// kubelet probes are not blocked.
     pub firewall: Arc<Mutex<Firewall>>,
 }
 
-/// A running simulated Kubernetes cluster and its network. Clones share it, and it stops when the last clone is
-/// dropped.
+/// A handle to a running simulated Kubernetes cluster and its network. The cluster stops when the last clone of the
+/// handle is dropped.
 #[derive(Clone)]
 pub struct World {
     inner: Arc<WorldState>,
@@ -148,7 +149,7 @@ impl Drop for WorldState {
 }
 
 impl World {
-    /// Starts the API server, controllers and kubelets. Calls `create_runtime` once to create the kubelets' container runtime.
+    /// Starts the API server, controllers and kubelets. Calls `create_runtime` once to create the container runtime.
     ///
     /// # Errors
     /// If the network has no free address for the API server.
@@ -262,7 +263,7 @@ impl World {
         Connector::new(Arc::clone(self.net()), self.inner.names.clone(), from)
     }
 
-    /// Creates a Kubernetes client on the host `from`, with `user_agent` as its user agent. `counter` counts its requests.
+    /// Creates a Kubernetes client on the host `from`. `counter` counts its requests.
     #[must_use]
     pub fn kube_client(
         &self,
@@ -274,8 +275,8 @@ impl World {
         clients::kube_client(self.client_params(from, &server, user_agent, counter))
     }
 
-    /// Returns a client that is unaffected by faults on the main API server. The client talks to an extra API server,
-    /// which this method starts on `host` and which serves the same objects.
+    /// Starts an extra API server on `host`, and returns a Kubernetes client for it. The extra server serves the same
+    /// objects as the main API server, but is unaffected by faults on the main server.
     ///
     /// # Errors
     /// If the API port on `host` is in use.

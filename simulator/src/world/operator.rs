@@ -1,4 +1,5 @@
-//! Runs the operator under test on a simulated host, with unmodified clients that use the world's network.
+//! Runs the operator under test on a simulated host. The operator uses its real Kubernetes and etcd clients, connected
+//! to the simulated cluster.
 
 use std::sync::Arc;
 
@@ -44,7 +45,8 @@ pub struct Operator {
     interceptor: Option<Arc<dyn Interceptor>>,
 }
 
-/// Returns the operator's default options, plus the image for backup and restore pods that a deployed operator has.
+/// Returns the default options for an operator in the simulator. They set [`OPERATOR_IMAGE`] as the image of backup and
+/// restore pods.
 #[must_use]
 pub fn operator_options() -> Options {
     Options { agent_image: Some(OPERATOR_IMAGE.to_owned()), ..Options::default() }
@@ -129,7 +131,7 @@ impl Operator {
         Ok(replica)
     }
 
-    /// Creates extra Kubernetes and etcd clients whose calls are counted and intercepted as if the operator made them.
+    /// Creates Kubernetes and etcd clients that act as the operator. They share its host, call counter and interceptor.
     #[must_use]
     pub fn create_api_clients(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());

@@ -1,7 +1,8 @@
 //! Runs the operator under the RBAC roles of its manifest.
 //!
-//! Invariants: a run in which the roles allow every request has the same trace as a run without roles. The roles are
-//! therefore not stored, and the API server identifies the operator by its user agent.
+//! Invariants: enforcing the roles does not change a run's trace unless a request is denied. Creating RBAC objects
+//! would change the trace, so the roles are kept outside the API server's storage. For the same reason, the API server
+//! identifies the operator by its user agent.
 
 use serde_json::Value;
 
@@ -16,8 +17,10 @@ use crate::kubernetes::object::Meta;
 pub struct MissingServiceAccount;
 
 impl World {
-    /// Runs the operators as the ServiceAccount in `manifest`, with only the permissions that `manifest` grants. The
-    /// manifest's Roles and RoleBindings apply in `lease_namespace`, as if the operator were installed there.
+    /// Restricts every operator replica to the RBAC permissions of the ServiceAccount in `manifest`.
+    ///
+    /// `lease_namespace` is the namespace of the leader election Lease. The manifest's Roles and RoleBindings are moved
+    /// to that namespace, as if the operator were installed there.
     ///
     /// # Errors
     /// If `manifest` has no ServiceAccount.

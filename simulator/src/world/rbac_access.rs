@@ -37,7 +37,8 @@ impl RbacAccess {
         Some(Self { verb, group: path.group, resource: path.resource, namespace: path.namespace })
     }
 
-    /// Returns the extra `create` permission that a `patch` request needed if it created the object (`response_status` is 201).
+    /// Returns the additional `create` permission that a patch needs when it creates its object. Returns `None` unless
+    /// this request is a `patch` that was answered with 201 Created.
     pub(super) fn extra_access_for_upsert(&self, response_status: StatusCode) -> Option<Self> {
         (self.verb == "patch" && response_status == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })

@@ -25,12 +25,14 @@ pub struct SimWorld {
 }
 
 impl SimWorld {
-    /// Sets the interceptor that injects faults into the calls of backup and restore pods. Only the first one is kept.
+    /// Sets the interceptor that injects faults into the API calls of backup and restore pods. Does nothing if an
+    /// interceptor is already set.
     pub fn set_agent_interceptor(&self, interceptor: Arc<dyn Interceptor>) {
         let _ = self.agents.set(interceptor);
     }
 
-    /// Sets a function that can wrap or replace each volume of a backup or restore pod. Later calls are ignored.
+    /// Sets a function that can wrap or replace each volume of a backup or restore pod. Does nothing if a wrapper is
+    /// already set.
     pub fn set_volume_wrapper(&self, volume_wrapper: Arc<VolumeWrapper>) {
         let _ = self.volume_wrapper.set(volume_wrapper);
     }

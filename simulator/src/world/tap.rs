@@ -22,7 +22,8 @@ pub struct ClientInstrumentation {
 }
 
 impl ClientInstrumentation {
-    /// Creates a wrapper for one process's clients. `kill_process` runs when `interceptor` injects a crash.
+    /// Creates the call counting and fault injection for one process's API clients. `kill_process` is called when
+    /// `interceptor` decides to crash that process.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,

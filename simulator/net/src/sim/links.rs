@@ -47,7 +47,8 @@ pub(super) struct Links {
     cut: BTreeMap<SourceAndDestination, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
-    /// The addresses of hosts whose machine is down. Each is also in `silent`, so packets to and from it are dropped.
+    /// The addresses of hosts whose machine is down. This is a subset of the `silent` field, which lists the addresses
+    /// whose packets are dropped.
     lost: BTreeSet<IpAddr>,
 }
 
@@ -96,8 +97,10 @@ impl Links {
         self.sent += 1;
     }
 
-    /// Returns a random packet latency in whole milliseconds, the resolution of tokio's timers. Rounding is random, so
-    /// that the mean is preserved: 0.3 ms becomes 1 ms with a probability of 30 %, and 0 ms otherwise.
+    /// Returns a random packet latency in whole milliseconds, the resolution of tokio's timers.
+    ///
+    /// Always rounding the same way would change the mean latency, so a fraction is rounded up or down at random. For
+    /// example, 0.3 ms becomes 1 ms in 30% of calls, and 0 ms in the rest.
     fn sample_latency(&mut self) -> Duration {
         let drawn = self.random.random_range(self.latency.min..=self.latency.max);
         let whole = Duration::from_millis(u64::try_from(drawn.as_millis()).unwrap_or(u64::MAX));

@@ -66,7 +66,8 @@ pub struct SimNet {
 struct SimNetState {
     hosts: Hosts,
     tracker: TaskTracker,
-    /// The switch, or `None` before [`SimNet::install`] and after [`SimNet::uninstall`].
+    /// The simulated network switch, which carries packets between hosts. `None` while the network is not installed
+    /// (see [`SimNet::install`]).
     switch: Mutex<Option<Switch>>,
     wake: PacketForwardingWaker,
     trace: Mutex<Option<Trace>>,
@@ -84,7 +85,7 @@ pub struct LeakedTasks {
 
 impl fmt::Display for LeakedTasks {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} tasks outlived host {}", self.tasks, self.host)
+        write!(formatter, "task leak: {} tasks were still alive after host {} was killed", self.tasks, self.host)
     }
 }
 
@@ -125,7 +126,8 @@ impl SimNet {
             .on_task_terminate(move |task| ended.on_terminate(task.id()));
     }
 
-    /// Starts the network on this thread. Call it inside the runtime that was built for it.
+    /// Starts the network on this thread. Call this method inside the tokio runtime that was built with
+    /// [`SimNet::add_task_hooks`].
     ///
     /// # Panics
     /// If another simulated network is installed on this thread.
@@ -141,7 +143,7 @@ impl SimNet {
         drop(self.shared.switch.lock().take());
     }
 
-    /// Counts the tasks on `host` that have not ended, including leaked tasks from before the host was last killed.
+    /// Counts the unfinished tokio tasks on `host`. Tasks that survived an earlier kill of the host count too.
     #[must_use]
     pub fn live_task_count(&self, host: HostId) -> usize {
         self.shared.tracker.live_task_count(host)
@@ -179,7 +181,8 @@ impl SimNet {
         switch::connections(self.shared.hosts.ip(host))
     }
 
-    /// Whether packets pass in both directions between the hosts and `to` is not paused.
+    /// Whether the host `from` can get a response from the host `to`. Packets must pass in both directions, and `to`
+    /// must not be paused.
     #[must_use]
     pub fn is_reachable(&self, from: HostId, to: HostId) -> bool {
         let (from_ip, to_ip) = (self.ip(from), self.ip(to));
@@ -197,8 +200,8 @@ impl SimNet {
         self.shared.record_trace(format_args!("extra latency of link {link} set to {delay:?}"));
     }
 
-    /// Sets the bandwidth of each connection. It affects only how long one etcd member takes to send a large database
-    /// to another. Transfers that are already in progress also use the new value.
+    /// Sets the speed at which one etcd member sends a large database snapshot to another. The new speed also applies
+    /// to transfers in progress. Other traffic has no bandwidth limit.
     pub fn set_bandwidth(&self, bytes_per_second: u64) {
         self.shared.bandwidth.store(bytes_per_second, Ordering::Relaxed);
         self.shared.record_trace(format_args!("bandwidth set to {bytes_per_second} bytes/s"));
@@ -208,7 +211,8 @@ impl SimNet {
         format!("{} -> {}", self.shared.hosts.name(from), self.shared.hosts.name(to))
     }
 
-    /// Returns the simulated kernel of `host`, and the [`Boot`] (one run of the host) that a new socket will belong to.
+    /// Returns the IDs needed to open a socket on `host`. The [`KernelId`] selects the host's simulated TCP stack. The
+    /// [`Boot`] identifies one run of the host, so that the socket fails when that run ends.
     fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
         let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,

@@ -16,8 +16,9 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::SimNetState;
 
-/// Wakes the task that moves packets between hosts. That task runs only after the other tasks that are ready, so it can
-/// send everything that they wrote in one batch.
+/// Wakes the background task that forwards packets between hosts.
+///
+/// Tasks that are already runnable go first, so all of their writes are forwarded in one batch.
 #[derive(Default)]
 pub(super) struct PacketForwardingWaker {
     set: AtomicBool,
@@ -37,7 +38,7 @@ impl PacketForwardingWaker {
 pub(super) struct PacketForwardingTask {
     shared: Arc<SimNetState>,
     arrival: Pin<Box<Sleep>>,
-    /// Whether packet forwarding has already yielded once, to let tasks read the packets that were just delivered.
+    /// Whether the receiving tasks have already had a turn to read the packets that were just delivered.
     waited: bool,
 }
 
@@ -46,7 +47,7 @@ impl PacketForwardingTask {
         Self { shared, arrival: Box::pin(sleep_until(Instant::now())), waited: false }
     }
 
-    /// Delivers the packets that are due and sends outgoing ones. Returns when the caller should call this again.
+    /// Delivers the packets that are due, sends outgoing packets, and returns the next wake-up time.
     ///
     /// `None` means: yield to other tasks, then call again immediately. This lets the tasks that just received data
     /// write their replies before the ACKs for that data are sent.
@@ -71,7 +72,7 @@ impl PacketForwardingTask {
     }
 }
 
-/// When the task that moves packets must run next, unless a socket changes earlier.
+/// The next scheduled wake-up of the packet forwarding task. Socket activity can wake the task earlier.
 enum NextWakeup {
     At(Instant),
     Never,

@@ -26,8 +26,10 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Returns when TCP retransmits `packet`, which a partition held from `blocked_at` until `now`, and stalls the
-    /// packet's connection until then. Returns `None` (no delay) for a pure ACK or a non-TCP packet.
+    /// Schedules the retransmission of a packet that a partition blocked, and returns the retransmission time. The
+    /// packet's connection stalls until that time.
+    ///
+    /// Returns `None` for packets that are never retransmitted: pure ACKs and non-TCP packets.
     pub(super) fn schedule_retransmit(
         &mut self,
         now: Instant,
@@ -43,7 +45,8 @@ impl RetransmitTimers {
         Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(blocked_at, first, now)))
     }
 
-    /// Returns the time until which `packet` must wait, if its connection is waiting to retransmit.
+    /// Returns the time of the pending retransmission that `packet` must queue behind, or `None` if the packet can be
+    /// sent now.
     pub(super) fn stalled_until(&self, packet: &Packet) -> Option<Instant> {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         if self.0.is_empty() || is_pure_ack(segment) {

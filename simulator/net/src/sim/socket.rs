@@ -1,4 +1,4 @@
-//! Wraps turmoil-net's simulated sockets, so that each socket belongs to one host and fails once that host is killed.
+//! Simulated TCP sockets. Each wraps a socket of the turmoil-net crate, and fails once its host is killed.
 //!
 //! turmoil-net simulates one kernel per host, and sends each socket call to the kernel that is currently selected. All
 //! kernels number their file descriptors from 1, so a call to the wrong kernel could use another host's socket. The
@@ -22,7 +22,8 @@ use crate::{
     hosts::{Boot, HostRunState},
 };
 
-/// A turmoil-net socket, or a future that is connecting one, together with the simulated kernel that owns it.
+/// A simulated socket, paired with the kernel (one host's TCP stack) that owns it. `S` is a turmoil-net listener,
+/// stream or pending connection attempt.
 pub(super) struct KernelSocket<S> {
     shared: Arc<SimNetState>,
     kernel: KernelId,
@@ -41,7 +42,8 @@ impl<S> KernelSocket<S> {
         self.inner.as_mut().expect("`inner` is None only during Drop")
     }
 
-    /// Returns `Pending` while the host is paused, and an error once it was killed.
+    /// Checks that the socket's host is running. Returns `Pending` while the host is paused, and a `ConnectionReset`
+    /// error after the host is killed.
     fn poll_host_running(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         match self.shared.hosts.run_state(self.boot, context) {
             HostRunState::Open => Poll::Ready(Ok(())),
@@ -67,12 +69,12 @@ impl<S> Drop for KernelSocket<S> {
 }
 
 impl SimNetState {
-    /// Waits until a task may open a socket. `boot` identifies the task's host and the run of that host. Returns
-    /// `Pending` while the host is paused, and forever once the host is killed. Returning an error after a kill would
-    /// be worse: a task that outlived its host could retry in a busy loop.
+    /// Returns `Ready` if the host identified by `boot` is running, and may therefore open a socket. Returns `Pending`
+    /// while the host is paused, and forever after it is killed.
     fn poll_may_open_socket(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             HostRunState::Open => Poll::Ready(()),
+            // Do not return an error for a dead host: a task that outlived the host could retry in a busy loop.
             HostRunState::Paused | HostRunState::Dead => Poll::Pending,
         }
     }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::KillMode;
 
-/// turmoil-net's ID for the simulated kernel of one address.
+/// Identifies a kernel, which is turmoil-net's term for the simulated TCP stack of one host.
 pub(super) type KernelId = turmoil_net::HostId;
 
 pub(super) struct Switch {
@@ -29,21 +29,22 @@ pub(super) struct Switch {
     outgoing: Vec<Packet>,
 }
 
-/// Returns the TCP settings for each simulated host. Each setting works around a limitation of turmoil-net 0.1:
-/// - Retransmission is disabled, because its timer counts polls of the network instead of time. This is safe, because
-///   the simulated network never loses a packet.
-/// - The receive buffer is large, because a receive window that has filled up never reopens.
-/// - The MTU is as large as the TCP window, so that large transfers need few packets.
+/// Returns the TCP settings for each simulated host. The settings work around limitations of turmoil-net 0.1.
 fn kernel_config() -> KernelConfig {
     KernelConfig::default()
+        // Disable retransmission, because its timer counts polls of the network instead of time. This is safe, because
+        // the simulated network never loses a packet.
         .retx_threshold(u32::MAX)
+        // Use a large buffer, because a receive window that has filled up never reopens.
         .recv_buf_cap(16 << 20)
         .send_buf_cap(256 << 10)
+        // Match the TCP window, so that large transfers need few packets.
         .mtu(65_535)
 }
 
 impl Switch {
-    /// Installs one kernel per address on this thread. Only one switch per thread can be installed.
+    /// Creates the network switch, with one simulated TCP stack per IP address, and activates it on this thread. A
+    /// thread can have only one active switch.
     pub(super) fn install(addresses: impl IntoIterator<Item = Ipv4Addr>, links: Links) -> Self {
         let mut net = turmoil_net::Net::with_config(kernel_config());
         let kernels = addresses.into_iter().map(|ip| (ip, net.add_host(IpAddr::V4(ip)))).collect();
@@ -61,7 +62,8 @@ impl Switch {
         *self.kernels.get(&ip).expect("every host address has a kernel")
     }
 
-    /// Delivers the packets that are due by `now`. Returns whether any kernel may send something in response.
+    /// Delivers the packets whose arrival time has come. Returns `true` if a receiving host may now have packets to
+    /// send, such as ACKs.
     pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
         while let Some(packet) = self.links.pop_arrived(now) {
@@ -81,7 +83,7 @@ impl Switch {
         self.workarounds.on_all_packets_sent();
     }
 
-    /// Delivers and forwards packets until no more are due at `now`.
+    /// Exchanges packets between the hosts until no packet in flight is due at `now`.
     fn flush_packets(&mut self, now: Instant) {
         loop {
             self.deliver_due_packets(now);
@@ -142,7 +144,7 @@ impl Switch {
     }
 }
 
-/// Returns the TCP connections of the kernel at `ip`, in order of creation.
+/// Returns the TCP connections of the simulated host at `ip`, oldest first.
 pub(super) fn connections(ip: Ipv4Addr) -> Vec<ConnectionAddrs> {
     tcp_sockets(ip).filter_map(|entry| Some((entry.local, entry.peer?))).collect()
 }

@@ -52,7 +52,8 @@ impl TaskTracker {
         self.0.lock().current
     }
 
-    /// Runs `action`, and assigns any task that `action` spawns to `boot` (one run of a host).
+    /// Runs `action` as if on the host that `boot` identifies. Tasks that `action` spawns are tracked as part of that
+    /// run of the host.
     pub(super) fn with_boot<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
@@ -60,7 +61,8 @@ impl TaskTracker {
         result
     }
 
-    /// Returns the [`Boot`] that each live task belongs to, in no particular order.
+    /// Returns the owner of each unfinished task, in no particular order. An owner is a [`Boot`]: one run of a host,
+    /// from its start until it is killed.
     pub(super) fn boots_of_live_tasks(&self) -> Vec<Boot> {
         self.0.lock().tasks.values().copied().collect()
     }

@@ -10,18 +10,19 @@ use std::{
 
 use turmoil_net::{Packet, TcpFlags, TcpSegment, Transport};
 
-/// One end of a TCP connection, as (local address, peer address).
+/// The (local address, peer address) pair that identifies a TCP connection on one host.
 pub(super) type ConnectionAddrs = (SocketAddr, SocketAddr);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum PacketArrivalAction {
     Deliver,
-    /// The packet carries data for a closed socket, so reset both ends of the connection, as Linux does. Without this,
-    /// turmoil-net would acknowledge and discard the data, and the sender would never see an error.
+    /// Reset both ends of the connection, because data arrived for a closed socket. Linux does the same. On its own,
+    /// turmoil-net would acknowledge and discard the data, so the sender would never see an error.
     ResetBoth(ConnectionAddrs),
-    /// Deliver the enclosed ACK before the arriving packet, which is a RST for a half-open connection. turmoil-net
-    /// leaks the port if a half-open connection is reset. The ACK avoids the leak by completing the handshake first.
-    /// The listener then accepts a connection that has already been reset.
+    /// Deliver this ACK first, and then the arriving packet.
+    ///
+    /// Used when a RST arrives during the TCP handshake, which would make turmoil-net leak the port. The ACK completes
+    /// the handshake, so the RST is safe to deliver. The listener then accepts a connection that is already reset.
     AckFirst(Packet),
 }
 
@@ -31,7 +32,7 @@ pub(super) struct TcpWorkarounds {
     prune_at: usize,
     /// The connections whose local end has received a SYN but has not yet sent a SYN-ACK.
     unanswered: BTreeSet<ConnectionAddrs>,
-    /// Maps each connection that has sent a SYN-ACK to the acknowledgment number that will complete its handshake.
+    /// The connections that wait for the final ACK of the TCP handshake, with the expected acknowledgment number.
     handshakes: BTreeMap<ConnectionAddrs, u32>,
 }
 
@@ -67,16 +68,19 @@ impl TcpWorkarounds {
         PacketArrivalAction::Deliver
     }
 
-    /// Whether `packet` is a RST that arrives after a SYN, but before the receiver has sent its SYN-ACK. If so, the
-    /// caller must let the receiver send the SYN-ACK before calling [`TcpWorkarounds::on_arrival`]. That method needs
-    /// the SYN-ACK's sequence number to complete the handshake before the RST is delivered.
+    /// Whether `packet` resets a connection whose SYN has not been answered yet.
+    ///
+    /// Before such a RST is delivered, [`TcpWorkarounds::on_arrival`] completes the handshake with a fake ACK. That ACK
+    /// is built from the SYN-ACK. So if this returns `true`, let the receiver send its SYN-ACK before calling
+    /// `on_arrival`.
     pub(super) fn is_reset_before_syn_ack(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = source_and_destination(packet, segment);
         segment.flags.rst && self.unanswered.contains(&(local, peer))
     }
 
-    /// Forgets all unanswered SYNs. Call this after every kernel has sent its pending packets, including its SYN-ACKs.
+    /// Marks every received SYN as answered. Call this after all hosts have sent their queued packets, because those
+    /// include the SYN-ACKs.
     pub(super) fn on_all_packets_sent(&mut self) {
         self.unanswered.clear();
     }

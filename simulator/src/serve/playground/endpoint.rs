@@ -1,5 +1,7 @@
-//! The server that kubectl connects to under `simulator playground`; no other command uses it. It proxies requests to
-//! the simulated API server, adds port forwarding, and returns helpful errors for unsupported features.
+//! The HTTP server that kubectl connects to in `simulator playground`.
+//!
+//! It proxies requests to the simulated API server, adds port forwarding, and returns helpful errors for unsupported
+//! features. Only the playground uses this server.
 
 use std::{
     convert::Infallible,
@@ -33,7 +35,7 @@ type ResponseBody = Either<Incoming, Full<Bytes>>;
 #[derive(Clone)]
 pub(super) struct PlaygroundApiProxy {
     sim: SimWorld,
-    /// The channel for opening a connection to the simulated API server: send it one end of an in-memory stream.
+    /// The simulated API server's queue of incoming connections. Each connection is an in-memory stream.
     api_server: mpsc::UnboundedSender<Stream>,
 }
 
@@ -111,12 +113,12 @@ impl PlaygroundApiProxy {
     }
 }
 
-/// Whether the request may come from a web page, which must not be allowed to use this unauthenticated server. A page's
-/// WebSocket request has an `Origin` header. A DNS rebinding attack has a `Host` other than an IP address or
-/// `localhost`.
+/// Whether the request may come from a web page in the user's browser. This server has no authentication, so it must
+/// reject such requests.
 fn may_come_from_web_page(headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let is_address = host.parse::<SocketAddr>().is_ok() || host.starts_with("localhost:");
+    // Browsers add `Origin` to WebSocket requests. In a DNS rebinding attack, `Host` is the attacker's domain name.
     headers.contains_key(header::ORIGIN) || !is_address
 }
 

@@ -31,7 +31,7 @@ const WEBSOCKET_SUBPROTOCOL: &str = "v4.channel.k8s.io";
 const DATA_CHANNEL: u8 = 0;
 const ERROR_CHANNEL: u8 = 1;
 const READ_BUFFER_BYTES: usize = 32 << 10;
-/// The time that a client has to acknowledge the end of the stream.
+/// How long the server waits for the client to complete the WebSocket close handshake.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type PortForwardWebSocket = WebSocketStream<TokioIo<Upgraded>>;
@@ -64,8 +64,10 @@ pub(super) fn accept_port_forward(
     response.map_err(|error| ApiError::new(500, "InternalError", error.to_string()))
 }
 
-/// Accepts a WebSocket handshake, and returns the value for the response's `Sec-WebSocket-Accept` header. Fails if the
-/// client does not offer [`WEBSOCKET_SUBPROTOCOL`]. This includes kubectl, which forwards ports over SPDY.
+/// Accepts a WebSocket handshake, and returns the value for the response's `Sec-WebSocket-Accept` header.
+///
+/// Fails if the client does not offer [`WEBSOCKET_SUBPROTOCOL`]. `kubectl port-forward` fails here, because it uses
+/// SPDY instead.
 fn negotiate_websocket(headers: &HeaderMap) -> Result<String, ApiError> {
     let offers = headers.get_all(header::SEC_WEBSOCKET_PROTOCOL).iter();
     let mut offers = offers.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(','));
@@ -99,7 +101,8 @@ fn connect_to_pod(
     let pod = pod.ok_or_else(|| ApiError::not_found(&PODS, name))?;
     let node = pod["spec"]["nodeName"].as_str().and_then(|node| sim.pods.node_host_id(node));
     let (Some(node), Some(host)) = (node, sim.pods.pod_host_id(namespace, name)) else {
-        return Err(ApiError::bad_request(format!("pod {name} is not running")));
+        let message = format!("cannot forward port {port}: pod {name} is not running");
+        return Err(ApiError::bad_request(message));
     };
     let net = sim.world.net();
     let connection = net.connect(node, SocketAddr::new(net.ip(host), port));
