@@ -61,9 +61,12 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
     let (mut operator, mut script) = (Vec::new(), Vec::new());
     for round in 1..=options.rounds {
         let seconds = time_scaling_by_operator(&world, &scenario);
-        operator.push(seconds.map_err(|error| format!("failed to scale with the operator: {error}"))?);
+        operator
+            .push(seconds.map_err(|error| format!("failed to scale with the operator: {error}"))?);
         let (seconds, path) = (time_scaling_by_script(options), options.script.display());
-        script.push(seconds.map_err(|error| format!("failed to scale with the script {path}: {error}"))?);
+        script.push(
+            seconds.map_err(|error| format!("failed to scale with the script {path}: {error}"))?,
+        );
         println!("finished benchmark round {round} of {}", options.rounds);
     }
     println!("{:>8} {:>10} {:>10} {:>7}", "to", "operator", "by hand", "ratio");

@@ -99,7 +99,10 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if an API request or a watch fails.
-    pub async fn measure_edit_latencies(&self, edit_count: usize) -> Result<Vec<Duration>, FleetError> {
+    pub async fn measure_edit_latencies(
+        &self,
+        edit_count: usize,
+    ) -> Result<Vec<Duration>, FleetError> {
         let mut latencies = Vec::new();
         for edit in 0..edit_count {
             let (lap, number) = (edit / self.count, edit % self.count);

@@ -139,7 +139,9 @@ async fn start_simulator(
     let mut world = KillOnDrop(world);
     while !fs::read_to_string(kubeconfig).is_ok_and(|text| text.contains("users:")) {
         if let Some(status) = world.0.try_wait()? {
-            return Err(io::Error::other(format!("failed to start the simulator, which ended with {status}")));
+            return Err(io::Error::other(format!(
+                "failed to start the simulator, which ended with {status}"
+            )));
         }
         sleep(Duration::from_millis(20)).await;
     }

@@ -27,7 +27,10 @@ impl Observation {
             return Err("status.observedGeneration still refers to an earlier spec".to_owned());
         }
         if resource.ready != voter_count {
-            return Err(format!("the status says {} ready members, not {voter_count}", resource.ready));
+            return Err(format!(
+                "the status says {} ready members, not {voter_count}",
+                resource.ready
+            ));
         }
         Ok(())
     }

@@ -66,9 +66,13 @@ impl World {
                 File::Earlier => "config file left over from a removed member",
             },
             match (seen.record.member_ref, seen.record.volume) {
-                (RecordedMember::Present, Volume::Other) => "its PVC differs from the one in status.members",
+                (RecordedMember::Present, Volume::Other) => {
+                    "its PVC differs from the one in status.members"
+                }
                 (RecordedMember::Present, _) => "listed in status.members",
-                (RecordedMember::Earlier, _) => "status.members still has the ID of a removed member",
+                (RecordedMember::Earlier, _) => {
+                    "status.members still has the ID of a removed member"
+                }
                 (RecordedMember::Nobody, _) => "",
             },
         ];

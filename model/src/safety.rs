@@ -198,7 +198,11 @@ fn check_restart(world: &World, slot: u8, reason: RestartReason) -> Result<(), B
     Ok(())
 }
 
-fn check_quorum_kept(world: &World, running_voters: usize, voters: usize) -> Result<(), BrokenRule> {
+fn check_quorum_kept(
+    world: &World,
+    running_voters: usize,
+    voters: usize,
+) -> Result<(), BrokenRule> {
     if world.has_quorum() && running_voters < quorum(voters) {
         return Err(BrokenRule::Quorum { live: running_voters, voters });
     }

@@ -195,7 +195,12 @@ impl StateSpaceSearch<'_> {
     ) -> Option<ViolationWithoutTrace> {
         if let Err(failure) = self.convergence.check_convergence(world, &mut self.decisions) {
             let ConvergenceFailure { taken, broken } = failure;
-            return Some(ViolationWithoutTrace { state: state_id, taken, is_fault_free: true, broken });
+            return Some(ViolationWithoutTrace {
+                state: state_id,
+                taken,
+                is_fault_free: true,
+                broken,
+            });
         }
         let (known, steps) = (&mut self.known, &mut self.progress.steps);
         let mut found = None;

@@ -211,7 +211,9 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
     f.write_str(match pass.end {
         Whole => return Ok(()),
         WritesRejected => ", but the API server accepts only its status update",
-        CrashAfterApply => ", applies the Kubernetes objects, then crashes before the planned action",
+        CrashAfterApply => {
+            ", applies the Kubernetes objects, then crashes before the planned action"
+        }
         CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
         Late => ", and its membership change returns an error although etcd commits it later",
     })

@@ -227,8 +227,11 @@ impl<'a> CertificateFixtures<'a> {
 
     fn signer_set_of(&mut self, active: &ActiveCertificates) -> CertificateSigners {
         let mut signer = |pair, is_peer_ca| self.find_signer(pair, is_peer_ca);
-        let (server, operator, user) =
-            (signer(&active.server, false), signer(&active.operator, false), signer(&active.user, false));
+        let (server, operator, user) = (
+            signer(&active.server, false),
+            signer(&active.operator, false),
+            signer(&active.user, false),
+        );
         let (peer, peer_client) = (signer(&active.peer, true), signer(&active.peer_client, true));
         let list = |certificates: &[String], is_peer_ca| {
             let signers = certificates.iter().map(|certificate| {
@@ -284,7 +287,8 @@ impl<'a> CertificateFixtures<'a> {
     /// The peer client certificate is not checked. The operator cannot observe it, and it rotates with the other two.
     fn is_trusted_by(&self, presented: SignerSetId, verifier: SignerSetId) -> bool {
         let (presented, verifier) = (&self.sets[presented], &self.sets[verifier]);
-        verifier.authorities.contains(&presented.server) && verifier.peers_accepted.contains(&presented.peer)
+        verifier.authorities.contains(&presented.server)
+            && verifier.peers_accepted.contains(&presented.peer)
     }
 
     fn have_same_ca_bundles(&self, one: SignerSetId, other: SignerSetId) -> bool {
@@ -329,7 +333,11 @@ impl TrustState {
         self
     }
 
-    fn successors(&self, certs: &mut CertificateFixtures<'_>, max_ca_changes: u8) -> Vec<(String, Self)> {
+    fn successors(
+        &self,
+        certs: &mut CertificateFixtures<'_>,
+        max_ca_changes: u8,
+    ) -> Vec<(String, Self)> {
         let reconciled = self.reconcile_certificates(certs);
         let mut steps = vec![("the operator reconciles the certificates".to_owned(), reconciled)];
         let mut step = |what: String, change: &dyn Fn(&mut Self)| {
@@ -393,7 +401,10 @@ impl TrustState {
 /// Checks that certificate rotation never causes a rejected TLS connection. `rule` computes each rotation step. The
 /// search covers every order of events in which the user replaces the CAs at most `max_ca_changes` times.
 #[must_use]
-pub fn check_certificate_rotation(rule: RotationRule<'_>, max_ca_changes: u8) -> CertRotationReport {
+pub fn check_certificate_rotation(
+    rule: RotationRule<'_>,
+    max_ca_changes: u8,
+) -> CertRotationReport {
     let mut certs = CertificateFixtures::new(rule, max_ca_changes);
     let first = TrustState::new(&mut certs);
     let mut known = BTreeSet::from([first]);
@@ -415,7 +426,10 @@ pub fn check_certificate_rotation(rule: RotationRule<'_>, max_ca_changes: u8) ->
     CertRotationReport { worlds: all.len(), refused: None }
 }
 
-fn steps_leading_to(visited: &[(TrustState, usize, String)], mut state_index: usize) -> Vec<String> {
+fn steps_leading_to(
+    visited: &[(TrustState, usize, String)],
+    mut state_index: usize,
+) -> Vec<String> {
     let mut steps = Vec::new();
     while state_index != 0 {
         steps.push(visited[state_index].2.clone());

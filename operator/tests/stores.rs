@@ -373,7 +373,7 @@ fn check_round_trip(store: &TestStore, etcd: u16, folder: &Path) {
     let gone = fetch("first");
     let told =
         String::from_utf8_lossy(&gone.stdout).into_owned() + &String::from_utf8_lossy(&gone.stderr);
-    assert!(!gone.status.success() && told.contains("available backups: second"), "{told}");
+    assert!(!gone.status.success() && told.contains("Available backups: second"), "{told}");
 }
 
 #[test]

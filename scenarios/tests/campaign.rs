@@ -119,7 +119,7 @@ fn saved_failures_run_first_and_known_failures_do_not_stop_the_campaign() {
     assert_eq!(fs::read_to_string(&file).expect("read"), story, "the saved file is unchanged");
     fs::write(&file, format!("known to fail: \"issue 7\"\n{story}")).expect("written");
     let (told, _) = fuzz_with_saved_failures(folder.path());
-    assert!(told.contains("fuzz-5.scenario: fails as expected: issue 7"), "{told}");
+    assert!(told.contains("fuzz-5.scenario fails as expected: issue 7"), "{told}");
     assert!(told.contains("seed 9: "), "the campaign continues: {told}");
 }
 
@@ -211,7 +211,10 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     }
     let (text, code) = run_scenarios(root, "merge shards --shrink-for 2s");
     assert_eq!((text.matches("reproduce:").count(), code), (1, Some(1)), "{text}");
-    assert!(text.ends_with("2 of 2 runs failed, 1 distinct cause, 2 of 2 shards merged\n"), "{text}");
+    assert!(
+        text.ends_with("2 of 2 runs failed, 1 distinct cause, 2 of 2 shards merged\n"),
+        "{text}"
+    );
     let report = parse_json(&read_file(root, "merged/report.json"));
     assert_eq!(report["causes"][0]["seeds"], json!([1, 2]));
     let failed = report["failed"].as_array().expect("a list");
@@ -237,7 +240,11 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
         &format!("known to fail: \"bug 7\"\n{CREATE_CLUSTER_SCENARIO}  wait 10s\n"),
     );
     let (text, code) = run_scenarios(root, "merge shards");
-    assert!(code == Some(0) && text.contains("runs failed, not counting 2 that failed with a known cause"), "{text}");
+    assert!(
+        code == Some(0)
+            && text.contains("runs failed, not counting 2 that failed with a known cause"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -180,7 +180,10 @@ fn a_story_that_cannot_be_is_refused() {
 #[test]
 fn missing_parts_are_named() {
     for (text, why) in [
-        ("", "the scenario declares no cluster: add the line `cluster NAME: size SIZE, version VERSION`"),
+        (
+            "",
+            "the scenario declares no cluster: add the line `cluster NAME: size SIZE, version VERSION`",
+        ),
         (HEADING, "the scenario has no steps: add a `step"),
         ("cluster demo: size 1, version 3.5.21\nstep \"a\"\n", "has no actions or expectations"),
     ] {

@@ -355,7 +355,7 @@ fn a_world_that_cannot_do_a_step_says_which() {
     let (outcome, ..) = run(Script::default(), text);
     assert_eq!(outcome.verdict, Verdict::Crash);
     let reason = outcome.reason.expect("a reason");
-    let expected = "the test environment `scripted` cannot do this: slow down the disk of the leader for 5s";
+    let expected = "the test environment `scripted` cannot slow down the disk of the leader for 5s";
     assert_eq!(reason, expected);
 }
 

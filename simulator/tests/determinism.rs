@@ -225,7 +225,7 @@ fn a_task_that_cannot_be_ended_is_counted() {
         simulation.net.kill(host, Death::Process);
         sleep(Duration::from_millis(1)).await;
         let texts: Vec<_> = simulation.net.leftovers().iter().map(ToString::to_string).collect();
-        assert_eq!(texts, ["1 tasks outlived host host"]);
+        assert_eq!(texts, ["task leak: 1 tasks were still alive after host host was killed"]);
     })
     .unwrap();
 }

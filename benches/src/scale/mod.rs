@@ -60,7 +60,9 @@ pub struct ScaleOptions {
 /// Why the benchmark failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ScaleError {
-    #[error("failed to create a network namespace: {0}. This benchmark needs unprivileged user namespaces")]
+    #[error(
+        "failed to create a network namespace: {0}. This benchmark needs unprivileged user namespaces"
+    )]
     Namespace(#[source] io::Error),
     #[error("failed to start the operator {}: {source}", path.display())]
     Start { path: PathBuf, source: io::Error },
@@ -142,9 +144,10 @@ impl BenchmarkRun {
             let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
             let (is_ready, summary) = self.readiness();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
-            let summary =
-                format!("{summary}. The work queue has {queued:.0} items. The last API write was \
-                         {quiet:.0?} ago");
+            let summary = format!(
+                "{summary}. The work queue has {queued:.0} items. The last API write was \
+                         {quiet:.0?} ago"
+            );
             let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
             eprintln!(
                 "{:.0?}: {summary}. The operator has used {cpu:.0?} of CPU time and holds \
@@ -220,8 +223,13 @@ impl BenchmarkRun {
             "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
              unresponsive. Time from an edit to the operator's first API write:"
         );
-        println!("    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}. Edits that took over 1 s: {slow}");
-        println!("    peak memory was {:.0} MiB. After the edits, {summary}", self.operator.memory_mib("VmHWM:")?);
+        println!(
+            "    p50 {p50:.1?}, p99 {p99:.1?}, max {max:.1?}. Edits that took over 1 s: {slow}"
+        );
+        println!(
+            "    peak memory was {:.0} MiB. After the edits, {summary}",
+            self.operator.memory_mib("VmHWM:")?
+        );
         Ok(())
     }
 
@@ -239,7 +247,12 @@ impl BenchmarkRun {
 
 /// Prints how many API requests the idle operator makes per five minutes. `total` is the request count from the
 /// operator's metrics. `five_minute_factor` is five minutes divided by the length of the measurement.
-fn print_requests(total: f64, by_kind: &BTreeMap<String, u64>, five_minute_factor: f64, clusters: f64) {
+fn print_requests(
+    total: f64,
+    by_kind: &BTreeMap<String, u64>,
+    five_minute_factor: f64,
+    clusters: f64,
+) {
     let count = |part: &str| {
         let matching = by_kind.iter().filter(|(kind, _)| kind.contains(part));
         matching.map(|(_, count)| *count).sum::<u64>() as f64 * five_minute_factor

@@ -100,8 +100,12 @@ impl Expression {
         let value = self.program.execute(&context).map_err(|error| error.to_string());
         let value = value.and_then(|it| {
             let actual = it.type_of();
-            convert(&it).ok_or_else(|| format!("the CEL expression must return {expected_type}, but \
-                                                returned a value of type {actual}"))
+            convert(&it).ok_or_else(|| {
+                format!(
+                    "the CEL expression must return {expected_type}, but \
+                                                returned a value of type {actual}"
+                )
+            })
         });
         let mut summary = self.summary.lock();
         summary.has_said |= value.as_ref().is_ok_and(|it| *it != T::default());

@@ -110,7 +110,9 @@ fn check_placeholders(
         ));
     }
     match required.iter().find(|name| !placeholder_names(text).any(|it| it == **name)) {
-        Some(missing) => Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}")),
+        Some(missing) => {
+            Err(format!("the `{key}` template must contain the placeholder ${{{missing}}}"))
+        }
         None => Ok(()),
     }
 }

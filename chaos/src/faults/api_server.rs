@@ -201,7 +201,8 @@ fn pause_operator_watches(fault: &ActiveFault) -> WorldResult {
 }
 
 async fn restart_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
-    let (interceptor, net) = (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
+    let (interceptor, net) =
+        (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
     let started = fault.kubernetes()?.start_stale_api_server().await;
     let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
     let over = Arc::new(AtomicBool::new(false));

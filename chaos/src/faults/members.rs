@@ -83,7 +83,11 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
 
 /// Calls `change` on each disk of the targeted member. When the fault ends, calls `undo` on the same disks, even if the
 /// member's pod has been deleted by then.
-fn alter_disks_during_fault(fault: &ActiveFault, change: fn(&Disk), undo: fn(&Disk)) -> WorldResult {
+fn alter_disks_during_fault(
+    fault: &ActiveFault,
+    change: fn(&Disk),
+    undo: fn(&Disk),
+) -> WorldResult {
     let disks = fault.pods()?.disks_of_pod(&fault.victim);
     disks.iter().for_each(change);
     fault.add_undo(move || disks.iter().for_each(undo));

@@ -111,8 +111,13 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
             restore_pruned_fields(&kube, &namespace, &saved.1, revision).await
         }
     });
-    fault.kubernetes()?.trace().record("fault", format!("applying the older revision {revision} of \
-                                                      the EtcdCluster CRD"));
+    fault.kubernetes()?.trace().record(
+        "fault",
+        format!(
+            "applying the older revision {revision} of \
+                                                      the EtcdCluster CRD"
+        ),
+    );
     apply_crd(&fault.world.kube(), &older).await
 }
 

@@ -27,7 +27,8 @@ const PRUNABLE_KINDS: [(&str, &str, &str); 7] = [
 
 /// Keeps deleting the cluster's objects that Argo CD with `selfHeal` would prune, until the fault ends.
 pub(super) fn start_gitops_pruning(fault: &ActiveFault) -> WorldResult {
-    let (kube, namespace, cluster) = (fault.world.kube(), fault.namespace.clone(), fault.cluster.clone());
+    let (kube, namespace, cluster) =
+        (fault.world.kube(), fault.namespace.clone(), fault.cluster.clone());
     repeat_during_fault(fault, move || {
         let (kube, namespace, cluster) = (kube.clone(), namespace.clone(), cluster.clone());
         async move {

@@ -97,7 +97,10 @@ fn remove_random_backup_object(
     let chosen = choose_backup_object(fault.pods()?, &mut fault.seed.stream("object"));
     if let Some(object) = &chosen {
         object.remove();
-        fault.kubernetes()?.trace().record("fault", format!("removed {} from the backup store", object.key));
+        fault
+            .kubernetes()?
+            .trace()
+            .record("fault", format!("removed {} from the backup store", object.key));
     }
     Ok(chosen)
 }

@@ -37,11 +37,15 @@ pub enum HistoryImportError {
     #[error("line {0} is neither a header nor an operation record: {1}")]
     Malformed(usize, #[source] serde_json::Error),
     /// The input starts with an operation instead of a header line.
-    #[error("the file must start with a history header, but line {0} is not one. Use a file \
-             written by `scenarios run --history`")]
+    #[error(
+        "the file must start with a history header, but line {0} is not one. Use a file \
+             written by `scenarios run --history`"
+    )]
     NoHeader(usize),
-    #[error("history format {0} is not supported. Export the history again with this build, which \
-             writes format {FORMAT_VERSION}")]
+    #[error(
+        "history format {0} is not supported. Export the history again with this build, which \
+             writes format {FORMAT_VERSION}"
+    )]
     Format(u32),
 }
 

@@ -71,7 +71,8 @@ impl ExternalMembersKeepMajority {
         is_removal_approved: impl Fn(&u64) -> bool,
     ) -> Option<String> {
         let Some((_, list)) = observed.newest_member_list() else {
-            self.was_approved |= !self.original.is_empty() && self.original.iter().all(is_removal_approved);
+            self.was_approved |=
+                !self.original.is_empty() && self.original.iter().all(is_removal_approved);
             return None;
         };
         if list.ids().is_subset(&self.external) {

@@ -84,7 +84,11 @@ impl GracePeriodTimer {
 
     /// Records that the bad state still holds at `now`. Once it has outlasted `grace_period`, returns a message that
     /// says how long it has lasted. Later calls return `None` until the timer is reset.
-    fn report_if_lasted_too_long(&mut self, grace_period: Duration, now: Duration) -> Option<String> {
+    fn report_if_lasted_too_long(
+        &mut self,
+        grace_period: Duration,
+        now: Duration,
+    ) -> Option<String> {
         let since = *self.since.get_or_insert(now);
         let so_far = now.saturating_sub(since);
         self.longest = self.longest.max(so_far);
@@ -99,8 +103,10 @@ impl GracePeriodTimer {
 fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
-    format!("for {lasted:.1} s (from {began:.1} s to {ended:.1} s). At most {allowed} s is \
-             allowed")
+    format!(
+        "for {lasted:.1} s (from {began:.1} s to {ended:.1} s). At most {allowed} s is \
+             allowed"
+    )
 }
 
 /// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.

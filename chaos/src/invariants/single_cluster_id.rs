@@ -73,7 +73,8 @@ mod tests {
         let mut rule = SingleClusterId::default();
         assert_eq!(rule.judge(&observation_with_cluster_id("a", 7)), None);
         let evidence = rule.judge(&observation_with_cluster_id("a", 8)).expect("a violation");
-        let expected = "in cluster 8, but the members of this EtcdCluster earlier reported cluster 7";
+        let expected =
+            "in cluster 8, but the members of this EtcdCluster earlier reported cluster 7";
         assert!(evidence.contains(expected), "{evidence}");
     }
 

@@ -150,7 +150,9 @@ mod tests {
             assert_eq!(rule.judge(&observation_with_call(volume_deletion(&[1]), replaced)), None);
             rule.judge(&observation_with_call(volume_deletion(&[2]), recovered()))
         };
-        assert!(check(true).expect("a violation").contains("rebuilt the cluster without that member"));
+        assert!(
+            check(true).expect("a violation").contains("rebuilt the cluster without that member")
+        );
         assert_eq!(check(false), None, "it was removed");
     }
 

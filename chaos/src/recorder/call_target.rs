@@ -24,7 +24,10 @@ impl<'a> CallTarget<'a> {
 
     /// Returns every object that `call` acts on. This is usually the one object named in the request path. For a path
     /// such as `.../pods`, which names no object, returns one target for each of `collection_items`.
-    pub(super) fn all_from_call(call: &'a OutgoingCall, collection_items: &'a [Arc<Value>]) -> Vec<Self> {
+    pub(super) fn all_from_call(
+        call: &'a OutgoingCall,
+        collection_items: &'a [Arc<Value>],
+    ) -> Vec<Self> {
         match Self::parse_path(call) {
             Some(target) if target.name.is_empty() => {
                 collection_items.iter().map(|it| Self { name: object_name(it), ..target }).collect()

@@ -54,11 +54,7 @@ pub(super) fn list_clusters(api: &ApiServer, namespace: &str) -> Vec<Arc<Value>>
 impl ClusterObjects {
     /// Collects the objects of the EtcdCluster that owns the Kubernetes object `name`. Ownership is inferred from the
     /// name: for example, `demo-config`, `demo-1` and `data-demo-1` all belong to cluster `demo`.
-    pub(super) fn for_cluster_owning(
-        api: &ApiServer,
-        namespace: &str,
-        name: &str,
-    ) -> Option<Self> {
+    pub(super) fn for_cluster_owning(api: &ApiServer, namespace: &str, name: &str) -> Option<Self> {
         let mut clusters = list_clusters(api, namespace);
         let goes_on = |cluster: &str| {
             let rest = name.strip_prefix(cluster);

@@ -111,7 +111,8 @@ impl CallRecorder {
                 (name.to_owned(), CallEffect::BeginsAnew, self.cluster_objects(namespace, name)?)
             }
             CallDestination::Kubernetes => {
-                let (claims, objects) = self.volumes_deleted_by(&call.name, &targets, request_body)?;
+                let (claims, objects) =
+                    self.volumes_deleted_by(&call.name, &targets, request_body)?;
                 let names: Vec<&str> = targets.iter().map(|target| target.name).collect();
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
@@ -119,8 +120,18 @@ impl CallRecorder {
         Some(self.new_record(format!("{} {what}", call.name), act, objects.data_placement(pods)))
     }
 
-    fn new_record(&self, call: String, effect: CallEffect, placement_before: DataPlacement) -> DestructiveCall {
-        DestructiveCall { at: self.world.clock().elapsed(), call, act: effect, before: placement_before }
+    fn new_record(
+        &self,
+        call: String,
+        effect: CallEffect,
+        placement_before: DataPlacement,
+    ) -> DestructiveCall {
+        DestructiveCall {
+            at: self.world.clock().elapsed(),
+            call,
+            act: effect,
+            before: placement_before,
+        }
     }
 
     fn detect_restricted_call(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
@@ -221,7 +232,9 @@ impl ClusterObjects {
 }
 
 fn requested_replicas(request_body: &Value) -> Option<u64> {
-    let Some(operations) = request_body.as_array() else { return request_body["spec"]["replicas"].as_u64() };
+    let Some(operations) = request_body.as_array() else {
+        return request_body["spec"]["replicas"].as_u64();
+    };
     let mut writes = operations.iter().filter(|it| it["op"] == "add" || it["op"] == "replace");
     writes.rfind(|it| it["path"] == "/spec/replicas")?["value"].as_u64()
 }
@@ -243,8 +256,9 @@ fn forces_new_cluster(call: &OutgoingCall, request_body: &Bytes) -> bool {
     let configures =
         [" configmaps", " pods", " statefulsets"].iter().any(|it| call.name.ends_with(it));
     configures
-        && str::from_utf8(request_body)
-            .is_ok_and(|request_body| FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| request_body.contains(it)))
+        && str::from_utf8(request_body).is_ok_and(|request_body| {
+            FORCE_NEW_CLUSTER_PATTERNS.iter().any(|it| request_body.contains(it))
+        })
 }
 
 /// Whether deleting `owner` immediately garbage-collects the PVC `claim`.

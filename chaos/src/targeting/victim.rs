@@ -147,7 +147,11 @@ impl FaultTarget {
     /// Picks two members for a network fault between them. `self` selects the returned member, and `peer_target` its
     /// `peer`.
     #[must_use]
-    pub fn find_victim_pair(self, peer_target: Self, observed: &Observation) -> Option<FaultVictim> {
+    pub fn find_victim_pair(
+        self,
+        peer_target: Self,
+        observed: &Observation,
+    ) -> Option<FaultVictim> {
         self.choose_victim_pair(peer_target, observed, 0)
     }
 
@@ -161,7 +165,8 @@ impl FaultTarget {
         tie_breaker: u64,
     ) -> Option<FaultVictim> {
         self.ranked_victims(observed, tie_breaker).into_iter().find_map(|one| {
-            let mut peers = peer_target.ranked_victims(observed, tie_breaker.rotate_right(32)).into_iter();
+            let mut peers =
+                peer_target.ranked_victims(observed, tie_breaker.rotate_right(32)).into_iter();
             let peer = peers.find(|it| it.pod != one.pod)?;
             Some(FaultVictim { peer: Some(Box::new(peer)), ..one })
         })

@@ -186,8 +186,14 @@ pub fn key_prefix(history_id: u32) -> String {
 
 /// Returns the time between two operations of one client, or `None` if that client has none to send. The clients split
 /// the `total_operations` of each `period` evenly.
-fn operation_interval(total_operations: u32, period: Duration, client_count: u32, client_index: u32) -> Option<Duration> {
-    let share = total_operations / client_count + u32::from(client_index < total_operations % client_count);
+fn operation_interval(
+    total_operations: u32,
+    period: Duration,
+    client_count: u32,
+    client_index: u32,
+) -> Option<Duration> {
+    let share =
+        total_operations / client_count + u32::from(client_index < total_operations % client_count);
     (share > 0).then(|| period / share)
 }
 
@@ -247,7 +253,8 @@ impl TrafficClient {
     }
 
     async fn put(&self, connection: &mut Connection, operation_index: u32) {
-        let (key, value) = (self.key_to_write(operation_index), format!("w{}-{operation_index}", self.index));
+        let (key, value) =
+            (self.key_to_write(operation_index), format!("w{}-{operation_index}", self.index));
         let began = self.clock.elapsed();
         let (sent_key, sent_value) = (key.clone(), value.clone());
         let request = async |client: &mut Client| client.put(sent_key, sent_value, None).await;

@@ -117,5 +117,6 @@ impl WatchLoop {
 
 async fn with_idle_timeout<T>(request: impl Future<Output = T>) -> Result<T, Error> {
     let answer = timeout(IDLE_TIMEOUT, request).await;
-    answer.map_err(|_| Error::EndpointError("the watch client timed out waiting for etcd".to_owned()))
+    answer
+        .map_err(|_| Error::EndpointError("the watch client timed out waiting for etcd".to_owned()))
 }

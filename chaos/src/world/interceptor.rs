@@ -244,7 +244,9 @@ impl InterceptorState {
         });
         let Some((imposed, decision)) = decided else { return InterceptDecision::Pass };
         let what = match &decision {
-            InterceptDecision::Refuse(error) => format!("refused with HTTP {} (injected fault)", error.code),
+            InterceptDecision::Refuse(error) => {
+                format!("refused with HTTP {} (injected fault)", error.code)
+            }
             InterceptDecision::LoseAnswer => "gets no answer (injected fault)".to_owned(),
             _ => return decision,
         };

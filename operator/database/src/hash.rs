@@ -136,7 +136,8 @@ impl RetainedVersions {
                 }
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
-                    let this = if at.main > compact_revision { UNCOMPACTED_ROW_MARKER } else { number };
+                    let this =
+                        if at.main > compact_revision { UNCOMPACTED_ROW_MARKER } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
                     if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW_MARKER) {

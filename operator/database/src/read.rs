@@ -121,7 +121,11 @@ impl Database {
     }
 
     /// Parses a page whose start has already been read into `first_page`. Fetches the rest if it has overflow pages.
-    async fn read_with_overflow(&self, page_number: u64, first_page: Bytes) -> Result<Page, ReadError> {
+    async fn read_with_overflow(
+        &self,
+        page_number: u64,
+        first_page: Bytes,
+    ) -> Result<Page, ReadError> {
         let more = Page::overflow_page_count(&first_page);
         if more == 0 {
             return Page::new(page_number, first_page);

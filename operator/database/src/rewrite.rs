@@ -78,9 +78,7 @@ pub enum RewriteError {
         last: i64,
     },
     /// The data to restore uses more leases than a rewrite can track. The value is the restore's target revision.
-    #[error(
-        "the data to restore uses too many etcd leases (the limit is {MAX_TRACKED_LEASES})"
-    )]
+    #[error("the data to restore uses too many etcd leases (the limit is {MAX_TRACKED_LEASES})")]
     Leases(i64),
     /// The changes to replay cannot be read.
     #[error("failed to read the writes made after the backup")]
@@ -115,7 +113,8 @@ pub async fn rewrite_with_replay<'a>(
     file: &Path,
 ) -> Result<RewriteOutcome, RewriteError> {
     let compacted = DatabaseMetadata::read(source).await?.compacted;
-    let mut copy = Rewriter { from: source, later: replay_source, edit: options, compacted, live: None };
+    let mut copy =
+        Rewriter { from: source, later: replay_source, edit: options, compacted, live: None };
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = options.begin_at.map(|_| i64::MAX).or(options.compact);
     if let Some(to) = compact.filter(|_| replay_source.is_some()) {
@@ -312,7 +311,10 @@ impl Rewriter<'_> {
     }
 
     /// Copies the `key` bucket. Returns the last revision and the leases that the copied keys need.
-    async fn copy_keys(&self, writer: &mut RowWriter<'_>) -> Result<(i64, LeaseTtls), RewriteError> {
+    async fn copy_keys(
+        &self,
+        writer: &mut RowWriter<'_>,
+    ) -> Result<(i64, LeaseTtls), RewriteError> {
         let (mut last, mut leases) = (self.compacted.max(1), LeaseTtls::new());
         let mut rows = self.from.rows_in_bucket(KEY_BUCKET).await?;
         while let Some(row) = rows.next().await? {

@@ -203,7 +203,13 @@ impl DatabaseWriter {
 
     /// Appends a page header and `content` to the output. Returns the number of pages used, which is more than one if
     /// `content` needs overflow pages.
-    fn write_page(&mut self, page_number: u64, flags: u16, element_count: usize, content: &[u8]) -> u64 {
+    fn write_page(
+        &mut self,
+        page_number: u64,
+        flags: u16,
+        element_count: usize,
+        content: &[u8],
+    ) -> u64 {
         let pages = (PAGE_HEADER_SIZE + content.len()).div_ceil(self.page_size);
         let begin = self.ready.len();
         self.ready.extend_from_slice(&page_number.to_le_bytes());

@@ -146,7 +146,8 @@ fn format_approvals(session: &Session, name: &str, approvals: &[ApprovalRequest]
             let _ = writeln!(text, "{}", approval.says);
             previous = &approval.says;
         }
-        let command = session.format_plugin_command("approve", &format!("{name} {}", approval.word));
+        let command =
+            session.format_plugin_command("approve", &format!("{name} {}", approval.word));
         let _ = writeln!(text, "  {command}");
     }
     text

@@ -139,7 +139,10 @@ async fn load_client_config(options: &ConnectOptions) -> Result<Config, PluginEr
     Ok(config)
 }
 
-fn set_proxy(config: &mut Config, kubeconfig_proxy: Option<String>) -> Result<(), proxy::InvalidProxy> {
+fn set_proxy(
+    config: &mut Config,
+    kubeconfig_proxy: Option<String>,
+) -> Result<(), proxy::InvalidProxy> {
     let server = &config.cluster_url;
     let selected = kubeconfig_proxy.or_else(|| {
         let (scheme, host) = (server.scheme_str()?, server.host()?);

@@ -62,7 +62,9 @@ pub enum PluginError {
     Refused(String),
 }
 
-pub(crate) fn map_kube_error(operation: impl Into<String>) -> impl FnOnce(kube::Error) -> PluginError {
+pub(crate) fn map_kube_error(
+    operation: impl Into<String>,
+) -> impl FnOnce(kube::Error) -> PluginError {
     move |source| PluginError::Kubernetes { what: operation.into(), source }
 }
 

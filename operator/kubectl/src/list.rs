@@ -20,7 +20,11 @@ use crate::{
 pub async fn list_as_table(session: &Session, all_namespaces: bool) -> Result<String, PluginError> {
     let found = list_clusters(session, all_namespaces).await?;
     if found.is_empty() {
-        let place = if all_namespaces { String::new() } else { format!(" in namespace {}", session.namespace) };
+        let place = if all_namespaces {
+            String::new()
+        } else {
+            format!(" in namespace {}", session.namespace)
+        };
         return Ok(format!("there is no EtcdCluster{place}\n"));
     }
     let ready = count_ready_pods(session, all_namespaces).await;
@@ -62,7 +66,10 @@ async fn list_clusters(
 }
 
 /// Counts ready member pods by cluster UID. Returns `None` if the pods cannot be listed.
-async fn count_ready_pods(session: &Session, all_namespaces: bool) -> Option<BTreeMap<String, u32>> {
+async fn count_ready_pods(
+    session: &Session,
+    all_namespaces: bool,
+) -> Option<BTreeMap<String, u32>> {
     let client = session.backend.kube.clone();
     let pods = if all_namespaces { Api::<Pod>::all(client) } else { session.namespaced_api() };
     let members = ListParams::default().labels(MEMBER_LABEL_SELECTOR);
@@ -90,8 +97,8 @@ fn cluster_health_and_table_row(
         Some(it) => (it.reason.clone(), it.message.lines().next().unwrap_or_default().to_owned()),
         None => ("Unknown".into(), "the operator has not reconciled this cluster yet".into()),
     };
-    let seen =
-        ready_pods_by_uid.map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
+    let seen = ready_pods_by_uid
+        .map(|ready| ready.get(&cluster.uid().unwrap_or_default()).copied().unwrap_or(0));
     if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_healthy) {
         (is_healthy, reason) = (false, "StatusOutdated".to_owned());
         message = format!(

@@ -117,8 +117,9 @@ fn check_and_describe_point_in_time(
     cluster: &EtcdCluster,
     revision_or_time: &str,
 ) -> Result<String, PluginError> {
-    let target =
-        revision_or_time.parse::<RestoreTarget>().map_err(|it| PluginError::Refused(it.to_string()))?;
+    let target = revision_or_time
+        .parse::<RestoreTarget>()
+        .map_err(|it| PluginError::Refused(it.to_string()))?;
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {

@@ -124,7 +124,11 @@ fn format_conditions(
     }
     for it in problems {
         let since = format_age(now.duration_since(it.last_transition_time.0));
-        let _ = writeln!(text, "{} (condition {} has been {} for {since})", it.reason, it.type_, it.status);
+        let _ = writeln!(
+            text,
+            "{} (condition {} has been {} for {since})",
+            it.reason, it.type_, it.status
+        );
         let _ = writeln!(text, "  {}", it.message);
         if manual::has_section(&it.reason) {
             let _ = writeln!(text, "  For details, run: kubectl etcd manual {}", it.reason);
@@ -231,7 +235,11 @@ mod tests {
             });
             format_outdated_status_note(&serde_json::from_value(cluster).unwrap())
         };
-        assert!(note(Some(2)).unwrap().contains("(generation 2). The operator has not yet reported on generation 3."));
+        assert!(
+            note(Some(2))
+                .unwrap()
+                .contains("(generation 2). The operator has not yet reported on generation 3.")
+        );
         assert_eq!(note(Some(3)), None);
         assert_eq!(note(None), None);
     }

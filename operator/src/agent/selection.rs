@@ -38,7 +38,10 @@ impl RestoreSelection {
         files: Vec<LogFileRangeAndPath>,
         target_revision: i64,
     ) -> Self {
-        let whole = files.iter().filter(|(span, _)| span.last <= target_revision).map(|(span, _)| span.until);
+        let whole = files
+            .iter()
+            .filter(|(span, _)| span.last <= target_revision)
+            .map(|(span, _)| span.until);
         let time = whole.chain([backup.manifest.time]).max();
         let log = files.into_iter().map(|(_, file)| file).collect();
         Self { log, to: Some(target_revision), time, ..backup.into() }

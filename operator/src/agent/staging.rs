@@ -141,7 +141,8 @@ pub(super) async fn rewrite_snapshot(
         let database = Database::open(staging, &from).await?;
         rewrite_with_replay(&database, later, options, staging, &to).await
     };
-    let written = changed.await.map_err(|failed| FetchError::Rewrite(backup_name.to_owned(), failed))?;
+    let written =
+        changed.await.map_err(|failed| FetchError::Rewrite(backup_name.to_owned(), failed))?;
     let revision = written.revision;
     info!(start_revision = revision, "prepared the snapshot for the restore");
     for file in [&from].into_iter().chain(files) {

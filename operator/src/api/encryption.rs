@@ -52,7 +52,9 @@ pub enum InvalidRecipients {
 }
 
 /// Parses a list of `age` public keys. Fails if any of them is invalid.
-pub(crate) fn parse_recipients(public_keys: &[String]) -> Result<Vec<Recipient>, InvalidRecipients> {
+pub(crate) fn parse_recipients(
+    public_keys: &[String],
+) -> Result<Vec<Recipient>, InvalidRecipients> {
     if !(1..=MAX_RECIPIENTS).contains(&public_keys.len()) {
         return Err(InvalidRecipients::Count(public_keys.len()));
     }

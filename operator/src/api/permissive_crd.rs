@@ -116,8 +116,8 @@ fn relax_schema(schema: &mut Value, kept_keywords: &[&str]) {
     let Some(schema) = schema.as_object_mut() else { return };
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
-    let is_type_removed =
-        !kept_keywords.contains(&"type") && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
+    let is_type_removed = !kept_keywords.contains(&"type")
+        && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
     append_type_hint(schema, is_type_removed);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !kept_keywords.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));

@@ -74,8 +74,10 @@ impl PodTemplate {
         let mut errors = Vec::new();
         if let Some(field) = RESERVED_POD_FIELDS.into_iter().find(|it| self.spec.contains_key(*it))
         {
-            errors.push(format!("{prefix}.{field} cannot be set, because the field is managed by \
-                the operator: remove the field"));
+            errors.push(format!(
+                "{prefix}.{field} cannot be set, because the field is managed by \
+                the operator: remove the field"
+            ));
         }
         let containers = array_items(&self.spec, "containers");
         for container in containers.filter(|it| it["name"] == ETCD_CONTAINER) {

@@ -75,8 +75,9 @@ impl EtcdUserSpec {
     pub(super) fn validation_errors(&self) -> Vec<SpecError> {
         let all = self.permissions.iter().enumerate();
         let ambiguous = all.filter(|(_, it)| it.key.is_some() == it.prefix.is_some());
-        let messages = ambiguous
-            .map(|(at, _)| format!("spec.permissions[{at}] must have either key or prefix, but not both"));
+        let messages = ambiguous.map(|(at, _)| {
+            format!("spec.permissions[{at}] must have either key or prefix, but not both")
+        });
         let cluster = [("spec.clusterRef.name".to_owned(), self.cluster_ref.name.as_str())];
         [object_name_errors(cluster), SpecError::from_messages("spec.permissions", messages)]
             .concat()

@@ -30,7 +30,9 @@ impl FromStr for Schedule {
     /// Parses a five-field cron expression. A sixth field is rejected, because it could mean either seconds or years.
     fn from_str(text: &str) -> Result<Self, CronError> {
         if text.chars().count() > MAX_SCHEDULE_CHARS {
-            let why = format!("the cron schedule is too long: use at most {MAX_SCHEDULE_CHARS} characters");
+            let why = format!(
+                "the cron schedule is too long: use at most {MAX_SCHEDULE_CHARS} characters"
+            );
             return Err(CronError::InvalidPattern(why));
         }
         let parser =

@@ -129,7 +129,9 @@ mod tests {
 
     #[test]
     fn only_the_first_errors_are_listed_but_all_take_effect() {
-        for (unknown_fields, summary) in [(5, "1 more error is not shown"), (9000, "8996 more errors are not shown")] {
+        for (unknown_fields, summary) in
+            [(5, "1 more error is not shown"), (9000, "8996 more errors are not shown")]
+        {
             let mut spec: Value = (0..unknown_fields).map(|at| (format!("a{at}"), 1)).collect();
             spec["backupPolicy"] = json!({});
             let errors = serde_json::from_value::<EtcdClusterSpec>(spec).unwrap().refused;

@@ -103,8 +103,10 @@ pub enum VersionChangeError {
 
 /// Error for an etcd version with a known bug that can lose members or data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("etcd {version} has a known bug: {fault}. To avoid the bug, set spec.version to {least} \
-    or later")]
+#[error(
+    "etcd {version} has a known bug: {fault}. To avoid the bug, set spec.version to {least} \
+    or later"
+)]
 pub struct KnownBugError {
     version: EtcdVersion,
     fault: &'static str,
@@ -186,7 +188,10 @@ pub struct BackupVersionTooNewError {
 impl EtcdVersion {
     /// Checks that this etcd version can restore a backup created by etcd `backup_version`. A backup from a later minor
     /// release is rejected. An unparsable `backup_version` passes, so etcd itself decides during the restore.
-    pub(crate) fn check_can_restore(self, backup_version: &str) -> Result<(), BackupVersionTooNewError> {
+    pub(crate) fn check_can_restore(
+        self,
+        backup_version: &str,
+    ) -> Result<(), BackupVersionTooNewError> {
         match backup_version.parse::<Self>() {
             Ok(made) if made.is_later_minor_than(self) => {
                 Err(BackupVersionTooNewError { made, reader: self })

@@ -71,7 +71,8 @@ fn with_drill_warning(
 ) -> BackedUpCondition {
     let drill = backups.options.drill.as_ref().map(|_| &backups.drill);
     if let Some(warning) = drill.and_then(|it| it.message.as_ref()) {
-        message = format!("{message}. The last drill (restore test) ended with a warning: {warning}");
+        message =
+            format!("{message}. The last drill (restore test) ended with a warning: {warning}");
     }
     (is_backed_up, reason, message)
 }
@@ -90,8 +91,9 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let last = latest.time.or(backups.since)?;
     let until = backup_stale_time(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
-    let because = failing
-        .map_or_else(String::new, |why| format!(". The latest backup attempt has not completed: {why}"));
+    let because = failing.map_or_else(String::new, |why| {
+        format!(". The latest backup attempt has not completed: {why}")
+    });
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;
         let note = if is_normal { ", which is normal for a new cluster" } else { because.as_str() };

@@ -106,7 +106,8 @@ pub(crate) fn required_volume_bytes(database_bytes: i64) -> i128 {
 /// Returns the default backend quota for a volume of `volume_bytes`: half of the space available to the database. The
 /// other half is for the second copy that etcd writes when it defragments or receives a snapshot.
 fn default_backend_quota_bytes(volume_bytes: i128) -> i64 {
-    let quota = (database_capacity_bytes(volume_bytes) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
+    let quota =
+        (database_capacity_bytes(volume_bytes) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
     i64::try_from(quota).unwrap_or(i64::MAX)
 }
 

@@ -336,7 +336,11 @@ impl ClusterIdentity {
     /// A restore into a new cluster uses the UID. An in-place restore appends `replaced_cluster_id` and `backup`, so
     /// that each restore gets new etcd IDs and data directories.
     #[must_use]
-    pub fn restore_cluster_token(&self, backup: &str, replaced_cluster_id: Option<&String>) -> String {
+    pub fn restore_cluster_token(
+        &self,
+        backup: &str,
+        replaced_cluster_id: Option<&String>,
+    ) -> String {
         match replaced_cluster_id {
             None => self.uid.clone(),
             Some(earlier) => format!("{}-{earlier}-{backup}", self.uid),

@@ -132,7 +132,11 @@ impl ReconcileRound<'_> {
 
     /// Whether a leader election may be in progress, so that it is too early to report a quorum loss. An election is
     /// given at least [`ELECTION_GRACE_PERIOD`] to finish.
-    pub(super) fn may_be_electing_leader(&mut self, observed: &Observed, observed_at: Instant) -> bool {
+    pub(super) fn may_be_electing_leader(
+        &mut self,
+        observed: &Observed,
+        observed_at: Instant,
+    ) -> bool {
         if observed.membership.is_quorum_confirmed() {
             self.progress.silent_since = None;
             return false;

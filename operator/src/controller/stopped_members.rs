@@ -142,7 +142,8 @@ async fn write_stopped_members_status(
 ) -> bool {
     let live = timeout(time_limit, list_live_pods(&context.backend.kube, identity)).await;
     let pods = live.ok().and_then(Result::ok).unwrap_or(cached_pods);
-    let (before, now) = (observed_cluster.status.clone().unwrap_or_default(), context.backend.clock.now());
+    let (before, now) =
+        (observed_cluster.status.clone().unwrap_or_default(), context.backend.clock.now());
     let status =
         if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
             report::quorum_lost_status(identity, &before, &pods, now)
@@ -151,7 +152,8 @@ async fn write_stopped_members_status(
         } else {
             return false;
         };
-    let (status, version) = (drop_fields_unknown_to_crd(context, status), observed_cluster.resource_version());
+    let (status, version) =
+        (drop_fields_unknown_to_crd(context, status), observed_cluster.resource_version());
     let written = apply_status_at_version(context, observed_cluster, &status, version);
     if !matches!(timeout(time_limit, written).await, Ok(Ok(()))) {
         return false;

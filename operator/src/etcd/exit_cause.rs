@@ -88,8 +88,10 @@ impl fmt::Display for ExitCause {
             Self::Fenced => {
                 "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
             }
-            Self::DiskFull => "its volume is full, its data is there and has not been lost. \
-                To give the member more space, raise spec.storage.size",
+            Self::DiskFull => {
+                "its volume is full, its data is there and has not been lost. \
+                To give the member more space, raise spec.storage.size"
+            }
             Self::LeftBehind => {
                 "the cluster already runs a later minor release of etcd than this member. To fix \
                  this, set spec.version to the cluster's minor release"

@@ -17,17 +17,23 @@ pub const LOGIN_REQUIRED_MESSAGE: &str =
 #[derive(Debug, thiserror::Error)]
 pub enum EtcdCallError {
     /// etcd rejected a membership change because a voter is down or has been connected for less than five seconds.
-    #[error("etcd rejected the change for now, because a voter is down or started less than 5 s \
-        ago")]
+    #[error(
+        "etcd rejected the change for now, because a voter is down or started less than 5 s \
+        ago"
+    )]
     UnhealthyCluster,
-    #[error("etcd rejected the change, because the cluster already has the maximum number of \
-        learners")]
+    #[error(
+        "etcd rejected the change, because the cluster already has the maximum number of \
+        learners"
+    )]
     TooManyLearners,
     /// etcd rejected a membership change because one of the voters has never started.
     #[error("etcd rejected the change, because a member has not started yet")]
     NotEnoughStarted,
-    #[error("etcd rejected the promotion for now, because the learner is not in sync with the \
-        leader")]
+    #[error(
+        "etcd rejected the promotion for now, because the learner is not in sync with the \
+        leader"
+    )]
     LearnerNotReady,
     #[error("the member is already a voter")]
     NotALearner,
@@ -47,8 +53,10 @@ pub enum EtcdCallError {
     #[error("{LOGIN_REQUIRED_MESSAGE}")]
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
-    #[error("etcd had no stable leader or did not finish within {0:?}, so the outcome of the \
-     request is unknown")]
+    #[error(
+        "etcd had no stable leader or did not finish within {0:?}, so the outcome of the \
+     request is unknown"
+    )]
     Undecided(Duration),
     #[error("the member cannot be reached")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),

@@ -222,7 +222,10 @@ impl Executor<'_> {
     ///
     /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
     /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
-    async fn is_config_current(&self, membership: &MembershipSource<'_>) -> Result<bool, WriteFailed> {
+    async fn is_config_current(
+        &self,
+        membership: &MembershipSource<'_>,
+    ) -> Result<bool, WriteFailed> {
         if membership.is_from_etcd {
             return Ok(true);
         }

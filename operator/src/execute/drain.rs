@@ -63,13 +63,21 @@ impl Executor<'_> {
 
     /// Labels the target member's pod as not serving, so that the client Service drops it. Patches at most one pod per
     /// call, and defers the action until the cache shows the right label on every pod.
-    async fn update_serving_labels(&self, ordinal_to_drain: u32, observed: &Observed) -> StepResult {
+    async fn update_serving_labels(
+        &self,
+        ordinal_to_drain: u32,
+        observed: &Observed,
+    ) -> StepResult {
         let mut others =
             observed.pods.iter().filter(|(it, pod)| **it != ordinal_to_drain && !pod.terminating);
         // Pods from an earlier release have no serving label. Label them as serving first.
         let unlabelled = others.find(|(_, pod)| pod.serving_label.is_none());
-        let own =
-            || observed.pods.get_key_value(&ordinal_to_drain).filter(|it| it.1.serving_label != Some(false));
+        let own = || {
+            observed
+                .pods
+                .get_key_value(&ordinal_to_drain)
+                .filter(|it| it.1.serving_label != Some(false))
+        };
         let Some((&ordinal, pod)) = unlabelled.or_else(own) else { return Ok(Ok(())) };
         self.memory.set_endpoint_removal_time(self.cluster, None);
         let written = self.set_serving_label(ordinal, pod, ordinal != ordinal_to_drain).await?;
@@ -90,11 +98,17 @@ impl Executor<'_> {
         }
     }
 
-    async fn set_serving_label(&self, ordinal: u32, observed_pod: &PodView, is_serving: bool) -> StepResult {
+    async fn set_serving_label(
+        &self,
+        ordinal: u32,
+        observed_pod: &PodView,
+        is_serving: bool,
+    ) -> StepResult {
         if !self.is_spec_current().await? {
             return Ok(Err(DeferReason::Stale("the EtcdCluster")));
         }
-        let change = pod::serving_label_patch(&observed_pod.uid, &observed_pod.revision, is_serving);
+        let change =
+            pod::serving_label_patch(&observed_pod.uid, &observed_pod.revision, is_serving);
         let name = self.desired.identity.member_name(ordinal);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }

@@ -57,8 +57,10 @@ pub enum DeferReason {
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.
-    #[error("another pod of this cluster has just been evicted, or is not ready yet. Kubernetes \
-        answered: {0}")]
+    #[error(
+        "another pod of this cluster has just been evicted, or is not ready yet. Kubernetes \
+        answered: {0}"
+    )]
     BudgetSpent(String),
     /// The member is leaving the client Service.
     #[error(
@@ -67,8 +69,10 @@ pub enum DeferReason {
     )]
     Draining { retry_in: Duration },
     /// The named object has changed since it was observed.
-    #[error("{0} has changed since the operator read it. The next reconcile will use the new \
-        state")]
+    #[error(
+        "{0} has changed since the operator read it. The next reconcile will use the new \
+        state"
+    )]
     Stale(&'static str),
 }
 

@@ -207,7 +207,10 @@ fn summarize_external_member(
         },
         has_query_failed: None,
         healthy: (!member.learner).then(|| quorum_gate.is_healthy(member.id)),
-        pod: format!("none, because this is an external member at {}", member.client_urls.join(", ")),
+        pod: format!(
+            "none, because this is an external member at {}",
+            member.client_urls.join(", ")
+        ),
         volume: "not managed by this operator".to_owned(),
         tls: None,
     }

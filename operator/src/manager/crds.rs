@@ -144,7 +144,10 @@ impl CrdMonitor {
                  kubectl apply --server-side --force-conflicts -f -`"
             ),
             Err(error) => {
-                format!("{problem}. The operator failed to install the CRD: {}", error_chain_to_string(&error))
+                format!(
+                    "{problem}. The operator failed to install the CRD: {}",
+                    error_chain_to_string(&error)
+                )
             }
         };
         Some(CrdProblem { why, is_missing: found == CrdState::Missing })

@@ -63,7 +63,12 @@ impl ReconcileMemory {
     /// Whether the extra fields in `pod_spec_or_ports` are known to come from a mutating webhook. Removing such fields
     /// is pointless, because the webhook would add them again. `object` has the form `KIND NAME`.
     #[must_use]
-    pub fn is_added_by_webhook(&self, cluster: &EtcdCluster, object: &str, pod_spec_or_ports: &Value) -> bool {
+    pub fn is_added_by_webhook(
+        &self,
+        cluster: &EtcdCluster,
+        object: &str,
+        pod_spec_or_ports: &Value,
+    ) -> bool {
         self.with_cluster_memory(cluster, |state| {
             state.applied.webhook_additions.get(object) == Some(&content_hash(pod_spec_or_ports))
         })
@@ -71,7 +76,12 @@ impl ReconcileMemory {
 
     /// Records that the extra fields in `pod_spec_or_ports` come from a mutating webhook, so that the operator stops
     /// trying to remove them from `object`.
-    pub fn record_webhook_additions(&self, cluster: &EtcdCluster, object: String, pod_spec_or_ports: &Value) {
+    pub fn record_webhook_additions(
+        &self,
+        cluster: &EtcdCluster,
+        object: String,
+        pod_spec_or_ports: &Value,
+    ) {
         self.with_cluster_memory(cluster, |state| {
             state.applied.webhook_additions.insert(object, content_hash(pod_spec_or_ports))
         });
@@ -89,8 +99,9 @@ impl ReconcileMemory {
     ) -> bool {
         self.with_cluster_memory(cluster, |state| {
             let applied = state.applied.objects.get(object);
-            applied
-                .is_some_and(|it| it.seen.as_deref() == cached_version && it.content == content_hash(desired))
+            applied.is_some_and(|it| {
+                it.seen.as_deref() == cached_version && it.content == content_hash(desired)
+            })
         })
     }
 
@@ -109,7 +120,11 @@ impl ReconcileMemory {
         desired: &Value,
         cached_version: Option<String>,
     ) {
-        let applied = AppliedObject { content: content_hash(desired), seen: cached_version, at: Instant::now() };
+        let applied = AppliedObject {
+            content: content_hash(desired),
+            seen: cached_version,
+            at: Instant::now(),
+        };
         self.with_cluster_memory(cluster, |state| state.applied.objects.insert(object, applied));
     }
 

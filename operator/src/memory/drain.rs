@@ -26,7 +26,11 @@ impl ReconcileMemory {
         })
     }
 
-    pub(crate) fn set_endpoint_removal_time(&self, cluster: &EtcdCluster, removed_at: Option<Instant>) {
+    pub(crate) fn set_endpoint_removal_time(
+        &self,
+        cluster: &EtcdCluster,
+        removed_at: Option<Instant>,
+    ) {
         self.with_cluster_memory(cluster, |state| {
             if let Some(drain) = &mut state.drain {
                 drain.unlisted_since = removed_at;

@@ -76,7 +76,12 @@ impl ReconcileMemory {
     }
 
     pub(crate) fn with_rollout(cluster_cache: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
-        Self { alive: cluster_cache, clusters: Mutex::default(), rollout, supports_sleep_hooks: OnceCell::new() }
+        Self {
+            alive: cluster_cache,
+            clusters: Mutex::default(),
+            rollout,
+            supports_sleep_hooks: OnceCell::new(),
+        }
     }
 
     /// Drops the state of a cluster that was deleted or has moved to another shard.

@@ -200,7 +200,8 @@ impl ObjectCaches {
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
         let stateful_set = get_cached_clone(&self.stateful_sets, &identity.name, namespace);
-        let volumes = Self::claim_template_name(claims, identity, stateful_set.as_ref(), deleted_cluster_uid);
+        let volumes =
+            Self::claim_template_name(claims, identity, stateful_set.as_ref(), deleted_cluster_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE).filter_map(|o| {
             Some((o, get_cached_clone(&self.claims, &named.pvc_name(o), namespace)?))

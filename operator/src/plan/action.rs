@@ -238,9 +238,7 @@ impl fmt::Display for RestartReason {
         f.write_str(match self {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
-            Self::Fenced => {
-                "the annotation etcd.etcd.io/fenced requires the member to stop"
-            }
+            Self::Fenced => "the annotation etcd.etcd.io/fenced requires the member to stop",
             Self::Released => "the annotation etcd.etcd.io/fenced no longer lists the member",
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
             Self::VolumeGone => "the pod's PVC was deleted before the pod started",
@@ -255,7 +253,9 @@ impl fmt::Display for RestartReason {
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
             }
-            Self::Locked => "the member must load a new CA now that the old CAs' private keys are lost",
+            Self::Locked => {
+                "the member must load a new CA now that the old CAs' private keys are lost"
+            }
             #[expect(deprecated)]
             Self::SecondCluster => {
                 "the member was removed, but its pod still serves a separate, \
@@ -271,7 +271,8 @@ impl Action {
     pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
         let name = |ordinal: u32| identity.member_name(ordinal);
         let mut text = String::new();
-        self.write_description(&mut text, &name, ", because").expect("writing to a String cannot fail");
+        self.write_description(&mut text, &name, ", because")
+            .expect("writing to a String cannot fail");
         text
     }
 

@@ -23,7 +23,9 @@ pub enum AuditFinding {
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum { id: u64, left: usize, voters: usize },
     /// The plan scales the StatefulSet below a member's ordinal.
-    #[error("scaling to {replicas} pods would leave the member with ordinal {ordinal} without a pod")]
+    #[error(
+        "scaling to {replicas} pods would leave the member with ordinal {ordinal} without a pod"
+    )]
     PodsBelowMembers { replicas: u32, ordinal: u32 },
     /// The plan writes `initial-cluster-state: new` for a cluster that is already bootstrapped.
     #[error("the plan sets initial-cluster-state: new for an already bootstrapped cluster")]

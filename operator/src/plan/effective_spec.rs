@@ -36,7 +36,9 @@ pub(crate) enum EffectiveSpec {
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
     let held = release_before_version_change(desired, observed).filter(|running| {
-        is_outside_window || awaits_upgrade_backup(desired, observed, running.version) || external_members::runs_other_minor_version(desired, observed)
+        is_outside_window
+            || awaits_upgrade_backup(desired, observed, running.version)
+            || external_members::runs_other_minor_version(desired, observed)
     });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
     let waits = is_outside_window || held.is_some();

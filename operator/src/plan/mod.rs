@@ -216,7 +216,12 @@ fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestam
 }
 
 /// Plans for a cluster without quorum. If that yields no action, falls back to a repair that needs no quorum.
-fn plan_without_quorum(desired: &Desired, observed: &Observed, now: Timestamp, no_quorum_reason: &str) -> Plan {
+fn plan_without_quorum(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+    no_quorum_reason: &str,
+) -> Plan {
     let mut plan = plan_unknown_membership(desired, observed, now, no_quorum_reason);
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);

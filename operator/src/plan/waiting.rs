@@ -227,7 +227,9 @@ impl Waiting {
             Self::RestorePending { why, fault } => (
                 "RestorePending",
                 fault_if(fault),
-                message!("the restore has not started yet, and the cluster is unchanged. Reason: {why}"),
+                message!(
+                    "the restore has not started yet, and the cluster is unchanged. Reason: {why}"
+                ),
             ),
             Self::MembershipUnknown { why, .. } if why == EXTERNALS_REBOOTSTRAPPED_MESSAGE => {
                 ("MembershipUnknown", Fault, message!("{why}"))
@@ -243,7 +245,8 @@ impl Waiting {
                 ),
             ),
             Self::QuorumLost { loss, advice } => {
-                let text = message!("quorum will not return by itself. {loss}. {}", capitalize(advice));
+                let text =
+                    message!("quorum will not return by itself. {loss}. {}", capitalize(advice));
                 ("QuorumLost", Fault, text)
             }
             Self::Recovering { member, trouble } => (
@@ -303,7 +306,8 @@ impl Waiting {
                     "{what} is waiting for {}. To start now, run {word}{}",
                     match opens {
                         Some(opens) => format!("the maintenance window that opens at {opens}"),
-                        None => "your approval, because there is no upcoming maintenance window".to_owned(),
+                        None => "your approval, because there is no upcoming maintenance window"
+                            .to_owned(),
                     },
                     format_if_present(unread, |word| format!(
                         ". That annotation's current value {word:?} is not a valid timestamp"
@@ -377,7 +381,8 @@ impl Waiting {
                 ),
             ),
             Self::Fenced { member, is_resized } => {
-                let size = is_resized.then_some(". The cluster is not scaled while the member is stopped");
+                let size =
+                    is_resized.then_some(". The cluster is not scaled while the member is stopped");
                 let size = size.unwrap_or_default();
                 let message = message!(
                     "{member} is stopped because the annotation {FENCED_ANNOTATION} lists it{size}. To \
@@ -462,7 +467,9 @@ impl Waiting {
                     "the external members will be removed once a backup{} is complete{}. If the \
                      backup keeps failing and you cannot fix the cause, you can skip the backup: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
-                    format_if_present(trouble, |trouble| format!(". The backup reports \"{trouble}\"")),
+                    format_if_present(trouble, |trouble| format!(
+                        ". The backup reports \"{trouble}\""
+                    )),
                     if trouble.is_some() {
                         command
                     } else {

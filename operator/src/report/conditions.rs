@@ -139,9 +139,11 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
                 format!("the members' certificate expired at {}", truncate_to_seconds(end));
             valid(false, "Expired", message)
         }
-        (Some(why), Some(_)) => {
-            valid(false, "Refused", format!("members keep using their current certificate. Reason: {why}"))
-        }
+        (Some(why), Some(_)) => valid(
+            false,
+            "Refused",
+            format!("members keep using their current certificate. Reason: {why}"),
+        ),
         (None, _) => {
             let message = "members serve the desired certificate";
             let message = [Some(message), state.note.as_deref()].into_iter().flatten();
@@ -243,7 +245,11 @@ fn available_condition(
     }
     let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
     if external_members::has_external_voters(desired, observed) && healthy == 0 {
-        let why = if voters == 0 { "no managed member is a voter" } else { "no managed voter is healthy" };
+        let why = if voters == 0 {
+            "no managed member is a voter"
+        } else {
+            "no managed voter is healthy"
+        };
         let message = format!("only the external members serve requests, because {why}");
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
@@ -326,7 +332,10 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
             let step = action.describe(identity);
-            busy(why.label(), format!("the next step is to {step}. This step must wait, because {why}"))
+            busy(
+                why.label(),
+                format!("the next step is to {step}. This step must wait, because {why}"),
+            )
         }
         (ActionOutcome::Done(action), _) => {
             busy(action.event_reason(), action.describe_finished(identity))
@@ -344,7 +353,8 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 fn paused_condition(desired: &Desired, plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| next.describe(&desired.identity));
     let next = next.map(|next| format!(". Without the pause, the operator would {next}"));
-    let next = next.or_else(|| plan.waiting.as_ref().map(|it| format!(". Apart from the pause, {it}")));
+    let next =
+        next.or_else(|| plan.waiting.as_ref().map(|it| format!(". Apart from the pause, {it}")));
     let message = format!(
         "the cluster is paused: the operator changes no members until you remove the annotation \
          {PAUSED_ANNOTATION}{}",
@@ -386,7 +396,8 @@ fn degraded_condition(
     let fault = plan.waiting.as_ref().filter(|waiting| waiting.is_fault());
     let only_unhealthy = fault.is_none_or(Waiting::awaits_pod);
     if unhealthy > 0 && only_unhealthy && is_in_startup_grace_period(observed, now) {
-        let message = format!("{unhealthy} of {} initial members {verb} starting", gate.voter_count());
+        let message =
+            format!("{unhealthy} of {} initial members {verb} starting", gate.voter_count());
         return new_condition(DEGRADED, false, "Starting", message);
     }
     if let Some(waiting) = fault {

@@ -59,7 +59,8 @@ pub(super) fn join_target_statuses(
 
 /// Returns the highest etcd version in the cluster being joined. Edits of `spec.version` are validated against it.
 pub(super) fn join_target_version(target: &JoinTargetCluster) -> Option<String> {
-    let versions = target.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
+    let versions =
+        target.says.values().flatten().map(|it| it.report.version.parse::<EtcdVersion>());
     versions.flatten().max().map(|it| it.to_string())
 }
 

@@ -202,7 +202,12 @@ pub fn with_live_settings(
     files.into_iter().map(as_before).collect()
 }
 
-fn merge_live_settings(desired_file: &str, desired_file_name: &str, live_file: &str, live_file_name: &str) -> String {
+fn merge_live_settings(
+    desired_file: &str,
+    desired_file_name: &str,
+    live_file: &str,
+    live_file_name: &str,
+) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, FENCING_CONFIG_LINE].contains(&line)
@@ -330,7 +335,14 @@ impl<'a> ConfigRenderer<'a> {
         self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
     }
 
-    fn render(&self, ordinal: u32, id: u64, name: &str, peers: &str, cluster_state_line: &str) -> String {
+    fn render(
+        &self,
+        ordinal: u32,
+        id: u64,
+        name: &str,
+        peers: &str,
+        cluster_state_line: &str,
+    ) -> String {
         let Self { desired, settings } = self;
         let identity = &desired.identity;
         format!(

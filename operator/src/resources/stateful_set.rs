@@ -139,7 +139,11 @@ pub(crate) fn retain_reclaim_policy_patch() -> Value {
     json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 }
 
-pub(crate) fn mark_data_retained_patch(uid: &str, resource_version: &str, retained_object: &str) -> Value {
+pub(crate) fn mark_data_retained_patch(
+    uid: &str,
+    resource_version: &str,
+    retained_object: &str,
+) -> Value {
     annotation_patch(uid, resource_version, json!({DATA_RETENTION_ANNOTATION: retained_object}))
 }
 

@@ -71,7 +71,8 @@ impl ExternalCertificate {
         CertifiedKey::from_der(chain.clone(), key, &provider).map_err(invalid)?;
         let roots = Arc::new(build_root_store(&self.authorities)?);
         let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider).build();
-        let verifier = verifier.map_err(|error| TlsError::Unsound(format!("the TLS setup failed ({error})")))?;
+        let verifier = verifier
+            .map_err(|error| TlsError::Unsound(format!("the TLS setup failed ({error})")))?;
         let Some((leaf, intermediates)) = chain.split_first() else {
             return Err(TlsError::NotACertificate("tls.crt"));
         };

@@ -102,7 +102,8 @@ impl TlsClient {
         name: ServerName<'static>,
         versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Self, TlsError> {
-        let invalid = |error: rustls::Error| TlsError::Unsound(format!("the TLS setup failed ({error})"));
+        let invalid =
+            |error: rustls::Error| TlsError::Unsound(format!("the TLS setup failed ({error})"));
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(versions)
             .map_err(invalid)?
@@ -112,7 +113,8 @@ impl TlsClient {
             Some(client_cert) => {
                 let key = PrivateKeyDer::from_pem_slice(client_cert.key.as_bytes());
                 let key = key.map_err(|_| TlsError::NotAKey("tls.key"))?;
-                let presented = config.with_client_auth_cert(parse_chain(&client_cert.certificate)?, key);
+                let presented =
+                    config.with_client_auth_cert(parse_chain(&client_cert.certificate)?, key);
                 presented.map_err(invalid)?
             }
         };

@@ -147,7 +147,10 @@ fn with_current_encryption(
 /// whether backups were suspended.
 ///
 /// Unencrypted backups could leak secrets that the user believes to be protected.
-fn suspend_unencrypted_backups(current: &EtcdClusterSpec, last_valid: &mut EtcdClusterSpec) -> bool {
+fn suspend_unencrypted_backups(
+    current: &EtcdClusterSpec,
+    last_valid: &mut EtcdClusterSpec,
+) -> bool {
     let encrypts =
         |spec: &EtcdClusterSpec| spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
     let suspends = (current.encryption_unclear || encrypts(current)) && !encrypts(last_valid);
@@ -394,7 +397,10 @@ mod tests {
         let mut new = cluster(1, json!({"podTemplate": template}));
         new.status = None;
         let message = check_newer_validation_rules(&new, None).unwrap_err().to_string();
-        assert!(message.len() < 2000 && message.ends_with("996 more errors are not shown"), "{message}");
+        assert!(
+            message.len() < 2000 && message.ends_with("996 more errors are not shown"),
+            "{message}"
+        );
     }
 
     #[test]

@@ -27,9 +27,8 @@ use rustls::pki_types::ServerName;
 pub use crate::compat::validate::*;
 use crate::{
     api::{
-        SpecError,
         EtcdCluster, EtcdClusterSpec, EtcdClusterStatus, MAX_CLUSTER_SIZE, PAUSED_ANNOTATION,
-        TlsMode, TlsOptions,
+        SpecError, TlsMode, TlsOptions,
         version::{
             EtcdVersion, KnownBugError, ParseVersionError, RunningVersions, SUPPORTED_VERSIONS,
             VersionChangeError,
@@ -298,7 +297,10 @@ fn image_for_version(
     match version_from_image(image) {
         Some(version) if version != spec_version => {
             let tag = tag.trim_start_matches(':').split('@').next();
-            Err(InvalidSpec::ImageTag { tag: tag.unwrap_or_default().to_owned(), version: spec_version })
+            Err(InvalidSpec::ImageTag {
+                tag: tag.unwrap_or_default().to_owned(),
+                version: spec_version,
+            })
         }
         _ => Ok(image.to_owned()),
     }

@@ -156,7 +156,7 @@ async fn ambiguous_cluster_name_is_rejected() {
     let only = folders.fetch_backup("prod", &["--from", "c"]).await;
     assert_eq!(only, Ok("c 55".to_owned()));
     let none = folders.fetch_backup("prod", &["--from", "d"]).await;
-    assert!(none.expect_err("none").contains("available backups: b, c, b"));
+    assert!(none.expect_err("none").contains("Available backups: b, c, b"));
 }
 
 #[tokio::test]

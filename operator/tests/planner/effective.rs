@@ -182,7 +182,8 @@ fn a_pod_on_a_deleted_pvc_does_not_get_the_image_of_an_upgrade_that_waits() {
 
 /// Builds a cluster that has joined an external 3.5 member, and whose spec asks for 3.6.
 fn upgraded_during_a_join() -> (Desired, Observed) {
-    let (mut desired, mut observed) = with_pending_edit(&format!("{HEALTHY_CLUSTER}\n other etcd0 voter"));
+    let (mut desired, mut observed) =
+        with_pending_edit(&format!("{HEALTHY_CLUSTER}\n other etcd0 voter"));
     (desired.version, desired.maintenance) = ("3.6.16".parse().expect("a version"), None);
     observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
     (desired, observed)
@@ -195,7 +196,11 @@ fn a_recreated_pod_keeps_its_minor_version_while_external_members_remain() {
 
     cluster.1.others.answers.clear();
     let version = Some("3.5.26".to_owned());
-    cluster.1.status.members.push(MemberStatus { name: "etcd0".to_owned(), version, ..MemberStatus::default() });
+    cluster.1.status.members.push(MemberStatus {
+        name: "etcd0".to_owned(),
+        version,
+        ..MemberStatus::default()
+    });
     assert!(keeps_template(&cluster), "the external member is only unreachable");
 
     cluster.1.status.members.pop();

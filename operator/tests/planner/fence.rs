@@ -36,7 +36,7 @@ fn stop_config_is_written_before_the_pod_restarts() {
     let (desired, mut observed) = read(ONE_FENCED);
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec!["demo-1.yaml"], &None));
-    let expected = "3 pods, 3 configs, restart the pod of member 1: the member must stop because the annotation etcd.etcd.io/fenced lists it";
+    let expected = "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced requires the member to stop";
     assert_eq!(print(&second), expected);
 }
 
@@ -108,7 +108,10 @@ fn fenced_member_stays_stopped_and_is_not_replaced() {
                 "{sketch}"
             );
             let told = plan.waiting.expect("a reason").to_string();
-            assert!(told.contains("The cluster is not scaled while the member is stopped"), "{told}");
+            assert!(
+                told.contains("The cluster is not scaled while the member is stopped"),
+                "{told}"
+            );
         }
     }
 }

@@ -34,8 +34,8 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
         told.to_string(),
         "quorum will not return by itself. demo-1 is lost (the volume with its data is gone). \
          demo-2 is lost (the volume with its data is gone). \
-         demo-0 has its data (raft term 3, index 42). What to do: \
-         if the other members cannot be brought back, recover from demo-0 alone. Writes that only \
+         demo-0 has its data (raft term 3, index 42). \
+         If the other members cannot be brought back, recover from demo-0 alone. Writes that only \
          the other members had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \
          etcd.etcd.io/recover-quorum=c/1`"
     );
@@ -68,7 +68,7 @@ fn a_word_for_another_cluster_or_another_loss_is_refused() {
     let (desired, observed) = read(&with("recovered 1\n word c/1"));
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let text = told.to_string();
-    assert!(text.contains("the annotation value \"c/1\""), "{text}");
+    assert!(text.contains("The annotation value \"c/1\""), "{text}");
     assert!(text.contains("recover-quorum=c/2"), "{text}");
 }
 
@@ -160,7 +160,7 @@ fn without_a_survivor_the_word_does_nothing() {
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "1 pods, 1 configs, nothing to do; waits: QuorumLost");
     let text = plan.waiting.expect("a reason").to_string();
-    assert!(text.contains("no member with data answers"), "{text}");
+    assert!(text.contains("No member with data answers"), "{text}");
 }
 
 #[test]

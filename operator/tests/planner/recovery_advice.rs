@@ -70,7 +70,10 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (desired, mut observed) = with_survivor(9);
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RECOVERY_APPROVAL]);
-    assert!(message.contains("Its revision 9 is newer than revision 7 in the backup store"), "{message}");
+    assert!(
+        message.contains("Its revision 9 is newer than revision 7 in the backup store"),
+        "{message}"
+    );
     let (message, _) = message_and_approvals(&desired, &with_survivor(7).1);
     assert!(message.contains("the same revision as the backup store, 7"), "{message}");
 

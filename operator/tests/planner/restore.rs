@@ -87,7 +87,9 @@ fn backup_larger_than_the_quota_is_not_restored() {
     let refused = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = refused.to_string();
     assert!(
-        told.contains("needs 300 MiB but the database quota is 256 MiB. To continue, raise spec.storage.size"),
+        told.contains(
+            "needs 300 MiB but the database quota is 256 MiB. To continue, raise spec.storage.size"
+        ),
         "{told}"
     );
 }

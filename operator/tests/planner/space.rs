@@ -154,6 +154,7 @@ fn nospace_alarm_is_disarmed_once_every_database_has_room() {
 
     let (desired, mut observed) = cluster_with_databases(THREE_VOTERS, 256, &[(100, 100); 3]);
     raise_nospace_alarm(&mut observed);
-    let expected = "disarm the NOSPACE alarm of member 11, because the database is below its quota again";
+    let expected =
+        "disarm the NOSPACE alarm of member 11, because the database is below its quota again";
     assert_eq!(planned_step(&desired, &observed), expected);
 }

@@ -15,8 +15,10 @@ pub enum Error {
     Syntax(PathBuf, syn::Error),
     #[error("{RESULTS_FILE} is missing; run `mutation instrument` in this directory first")]
     NotInstrumented,
-    #[error("{RESULTS_FILE} exists, so this directory is instrumented already. To start again, use a new \
-        clone of the repository")]
+    #[error(
+        "{RESULTS_FILE} exists, so this directory is instrumented already. To start again, use a new \
+        clone of the repository"
+    )]
     AlreadyInstrumented,
     #[error("{RESULTS_FILE} is damaged ({0}). Start again in a new clone of the repository")]
     Results(#[from] serde_json::Error),

@@ -68,10 +68,19 @@ impl MutationResults {
 impl fmt::Display for MutationResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (id, Mutant { file, line, guard, forced, .. }) in self.mutants.iter().enumerate() {
-            writeln!(f, "mutant {id} at {}:{line}: `{guard}` is forced to {forced}", file.display())?;
+            writeln!(
+                f,
+                "mutant {id} at {}:{line}: `{guard}` is forced to {forced}",
+                file.display()
+            )?;
             writeln!(f, "    {}", self.describe_outcome(id))?;
         }
-        writeln!(f, "{} of {} possible mutants were sampled for testing", self.mutants.len(), self.population)?;
+        writeln!(
+            f,
+            "{} of {} possible mutants were sampled for testing",
+            self.mutants.len(),
+            self.population
+        )?;
         for stage in &self.stages {
             writeln!(f, "{} caught by {}", stage.caught.len(), stage.name)?;
         }

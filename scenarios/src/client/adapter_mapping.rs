@@ -44,7 +44,9 @@ impl User {
         let changes =
             changes.map(|(key, it)| (format!("change.{}", key.name()), it.render(&examples)));
         let dry_run = PatchParams::default().dry_run().validation_strict();
-        for (key, patch) in [("create".to_owned(), cluster_manifest.clone())].into_iter().chain(changes) {
+        for (key, patch) in
+            [("create".to_owned(), cluster_manifest.clone())].into_iter().chain(changes)
+        {
             if let Err(kube::Error::Api(status)) =
                 self.clusters_api().patch(&cluster.name, &dry_run, &Patch::Merge(patch)).await
                 && let Some(at) = status.message.find("unknown field")

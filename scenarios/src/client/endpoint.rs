@@ -146,7 +146,9 @@ impl Connector for EtcdEndpointConnector {
 }
 
 /// Connects to etcd and tries one read. Returns the client if both succeed within `ENDPOINT_PROBE_TIMEOUT`.
-async fn client_if_serving(connection_attempt: BoxFuture<Result<Client, String>>) -> Option<Client> {
+async fn client_if_serving(
+    connection_attempt: BoxFuture<Result<Client, String>>,
+) -> Option<Client> {
     let probe = async {
         let mut client = connection_attempt.await.ok()?;
         client.get("scenarios/serving", None).await.ok()?;

@@ -76,8 +76,10 @@ impl User {
         }
         let Some(secret) = self.etcd_user_secret.lock().clone() else {
             let conditions = &status["conditions"];
-            let why = format!("the EtcdUser has no certificate yet. Its status conditions are \
-                {conditions}");
+            let why = format!(
+                "the EtcdUser has no certificate yet. Its status conditions are \
+                {conditions}"
+            );
             return Ok(Some(why));
         };
         let mut client = match self.endpoint.connect_with_secret(&secret).await {

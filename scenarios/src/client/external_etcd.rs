@@ -149,7 +149,12 @@ impl User {
         format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
     }
 
-    fn external_etcd_command(&self, cluster: &Cluster, initial_cluster: &str, initial_cluster_state: &str) -> Vec<String> {
+    fn external_etcd_command(
+        &self,
+        cluster: &Cluster,
+        initial_cluster: &str,
+        initial_cluster_state: &str,
+    ) -> Vec<String> {
         let host = format!("$(POD).{}", self.external_host());
         let scheme = self.external_security.lock().scheme();
         let mut command = vec![
@@ -163,7 +168,8 @@ impl User {
             format!("--initial-cluster={initial_cluster}"),
             format!("--initial-cluster-state={initial_cluster_state}"),
         ];
-        if initial_cluster_state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS {
+        if initial_cluster_state == "existing" && cluster.version >= FIRST_VERSION_WITH_MAX_LEARNERS
+        {
             // Match the members being joined. Otherwise this member would skip any member that was once added as a
             // second learner.
             command.push("--max-learners=2".to_owned());

@@ -46,7 +46,8 @@ impl User {
         let (_, since, first) = hashes.first().ok_or("there are no pods")?;
         if hashes.iter().any(|(_, compacted, _)| compacted != since) {
             return Err("members have compacted up to different revisions, so their data hashes \
-                cannot be compared".to_owned());
+                cannot be compared"
+                .to_owned());
         }
         let each: Vec<_> = hashes.iter().map(|(name, _, it)| format!("{name} {it:08x}")).collect();
         let differ = hashes.iter().any(|(_, _, hash)| hash != first);

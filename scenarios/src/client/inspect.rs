@@ -21,7 +21,10 @@ impl User {
     pub(crate) async fn read_pvc_sizes(&self, name: &str) -> UserResult<BTreeSet<String>> {
         let params = ListParams::default().labels(&format!("app.kubernetes.io/instance={name}"));
         let claims = self.namespaced_dynamic_api(PVCS).list(&params).await.context("list PVCs")?;
-        Ok(claims.iter().map(|it| it.data["spec"]["resources"]["requests"]["storage"].to_string()).collect())
+        Ok(claims
+            .iter()
+            .map(|it| it.data["spec"]["resources"]["requests"]["storage"].to_string())
+            .collect())
     }
 
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,

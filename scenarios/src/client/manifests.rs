@@ -106,7 +106,8 @@ impl User {
     ) -> UserResult<String> {
         let kube = self.world.kube();
         let kind = GroupVersionKind::try_from(types).context(error_context)?;
-        let (resource, capabilities) = discovery::pinned_kind(&kube, &kind).await.context(error_context)?;
+        let (resource, capabilities) =
+            discovery::pinned_kind(&kube, &kind).await.context(error_context)?;
         let namespace = namespace.unwrap_or(&self.namespace);
         let api: Api<DynamicObject> = match capabilities.scope {
             Scope::Cluster => Api::all_with(kube, &resource),
@@ -157,7 +158,10 @@ impl User {
         if !text.contains("${") {
             return Ok(text.to_owned());
         }
-        self.placeholder_values(cluster).await?.expand(text).context("fill in a `${...}` placeholder in the scenario")
+        self.placeholder_values(cluster)
+            .await?
+            .expand(text)
+            .context("fill in a `${...}` placeholder in the scenario")
     }
 
     async fn expand_yaml(

@@ -192,8 +192,8 @@ impl User {
         let (keys, granted) = read.await?;
         for (key, was) in &target.keys {
             let is = keys.get(key);
-            let is_same =
-                is == Some(was) || !require_exact_match && is.is_some_and(|is| is.modified > target.revision);
+            let is_same = is == Some(was)
+                || !require_exact_match && is.is_some_and(|is| is.modified > target.revision);
             if !is_same {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
@@ -202,7 +202,9 @@ impl User {
                 )));
             }
         }
-        if let Some(key) = keys.keys().find(|key| require_exact_match && !target.keys.contains_key(*key)) {
+        if let Some(key) =
+            keys.keys().find(|key| require_exact_match && !target.keys.contains_key(*key))
+        {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
                 "key {key} still exists after the restore, although it was created after the \

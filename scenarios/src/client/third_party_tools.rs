@@ -48,7 +48,8 @@ impl User {
     pub(crate) async fn force_apply_invalid_version(&self, cluster: &str) -> WorldResult {
         let clusters = self.clusters_api();
         let found = clusters.get(cluster).await.context("read the EtcdCluster")?;
-        let mut mistaken = copy_without_server_fields(&found).context("build a manifest from the EtcdCluster")?;
+        let mut mistaken =
+            copy_without_server_fields(&found).context("build a manifest from the EtcdCluster")?;
         let version = mistaken.data["spec"]["version"].as_str().unwrap_or_default();
         let version = format!("v{}", version.trim_start_matches('v'));
         mistaken.data["spec"]["version"] = json!(version);

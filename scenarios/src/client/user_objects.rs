@@ -55,8 +55,12 @@ impl User {
     pub(crate) async fn delete_user_object(&self, user_object: Option<UserObject>) -> WorldResult {
         let Some(user_object) = user_object else { return Ok(()) };
         self.user_objects.lock().retain(|created| created.own != user_object);
-        self.delete_by_type_and_name(resource_type(&user_object), &user_object.name, &format!("delete the {user_object}"))
-            .await
+        self.delete_by_type_and_name(
+            resource_type(&user_object),
+            &user_object.name,
+            &format!("delete the {user_object}"),
+        )
+        .await
     }
 
     /// Describes how the object was modified or deleted since its creation, or returns `None` if it is unchanged.

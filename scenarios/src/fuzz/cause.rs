@@ -160,7 +160,10 @@ impl FailureContext {
 ///
 /// Only rules whose action can send this type of request are considered. Unrelated rules that ran at the same time vary
 /// by seed, so blaming them would make one bug look like several.
-fn attribute_call_to_rule(request_text: &str, snapshot: &ClusterSnapshot) -> AttributedDestructiveCall {
+fn attribute_call_to_rule(
+    request_text: &str,
+    snapshot: &ClusterSnapshot,
+) -> AttributedDestructiveCall {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = request_text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());

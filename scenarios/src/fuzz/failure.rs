@@ -85,7 +85,10 @@ impl FuzzFailure {
         let verdict = crate::report::Verdict::Safety;
         let attempt = FuzzRunResult {
             seed,
-            symptom: super::FailureSymptom { verdict: verdict.to_string(), what: reason.to_owned() },
+            symptom: super::FailureSymptom {
+                verdict: verdict.to_string(),
+                what: reason.to_owned(),
+            },
             reason: Some(reason.to_owned()),
             cause: super::cause::FailureCause::from_message(verdict, reason),
             ..FuzzRunResult::default()

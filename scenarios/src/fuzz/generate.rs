@@ -130,8 +130,9 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database:
         version: if is_new { ETCD_3_6 } else { ETCD_3_5 },
         volumes: theme.volumes,
         tls: theme.tls.unwrap_or_else(|| random.random_bool(TLS_PROBABILITY)),
-        quota_follows: (theme.quota_follows)
-            .unwrap_or_else(|| random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !prefills_database),
+        quota_follows: (theme.quota_follows).unwrap_or_else(|| {
+            random.random_bool(QUOTA_FROM_VOLUME_PROBABILITY) && !prefills_database
+        }),
     }
 }
 

@@ -28,7 +28,8 @@ pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, observed) = (normalize_object_counts(baseline), normalize_object_counts(observed));
+    let (baseline, observed) =
+        (normalize_object_counts(baseline), normalize_object_counts(observed));
     let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
     let mut more = Vec::new();
     for (object, churn) in observed {

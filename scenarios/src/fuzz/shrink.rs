@@ -31,7 +31,8 @@ pub fn shrink(
     max_runs: u32,
     still_fails: &mut dyn FnMut(&Scenario) -> bool,
 ) -> ShrinkResult {
-    let mut shrinker = Shrinker { best: scenario.clone(), tried: 0, budget: max_runs, fails: still_fails };
+    let mut shrinker =
+        Shrinker { best: scenario.clone(), tried: 0, budget: max_runs, fails: still_fails };
     shrinker.try_large_reductions();
     loop {
         let before = shrinker.best.clone();

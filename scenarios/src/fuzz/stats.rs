@@ -87,7 +87,8 @@ impl CampaignStats {
     /// estimated as the wall-clock time `elapsed` multiplied by the number of workers `jobs`.
     #[must_use]
     pub fn runs_per_cpu_minute(&self, elapsed: Duration, jobs: u32) -> f64 {
-        let cpu = if self.cpu_ms == 0 { elapsed * jobs } else { Duration::from_millis(self.cpu_ms) };
+        let cpu =
+            if self.cpu_ms == 0 { elapsed * jobs } else { Duration::from_millis(self.cpu_ms) };
         let minutes = cpu.as_secs_f64() / 60.0;
         self.runs as f64 / minutes.max(f64::EPSILON)
     }
@@ -106,7 +107,10 @@ impl CampaignStats {
             let left = max_runs.saturating_sub(self.runs);
             elapsed.mul_f64(left as f64 / self.runs.max(1) as f64)
         });
-        let left = for_all.into_iter().chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed))).min();
+        let left = for_all
+            .into_iter()
+            .chain(time_limit.map(|time_limit| time_limit.saturating_sub(elapsed)))
+            .min();
         let reached = self.coverage_target_count() - self.undercovered_targets(1).len();
         format!(
             "{}{} runs, {} failed, {reached} of {} coverage targets reached, {:.0} runs per \
@@ -173,8 +177,7 @@ mod tests {
         (0..30).for_each(|_| tally.add_run(&attempt_with("pass", &[("a", 1)])));
         let minute = Duration::from_secs(60);
         let line = tally.progress_line(Some(120), None, minute, 2);
-        let expected =
-            "30 of 120 runs, 0 failed, 1 of 2 coverage targets reached, 15 runs per \
+        let expected = "30 of 120 runs, 0 failed, 1 of 2 coverage targets reached, 15 runs per \
              core-minute, 3 min to go";
         assert_eq!(line, expected);
         let line = tally.progress_line(None, Some(minute * 2), minute, 2);

@@ -35,7 +35,10 @@ impl ScenarioPosition {
 ///
 /// Each copy is cut at a different `wait` or `expect` line of the failing step. The removed lines are replaced by one
 /// wait that is long enough for the violation to occur.
-pub(super) fn truncated_scenarios(scenario: &Scenario, violation: ScenarioPosition) -> Vec<Scenario> {
+pub(super) fn truncated_scenarios(
+    scenario: &Scenario,
+    violation: ScenarioPosition,
+) -> Vec<Scenario> {
     let mut left = Duration::from_secs(violation.after_s) + POST_VIOLATION_PERIOD;
     let mut endings = Vec::new();
     let lines = scenario.steps.get(violation.step).into_iter().flat_map(|step| &step.instructions);

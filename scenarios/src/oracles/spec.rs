@@ -107,8 +107,9 @@ impl SpecOracle {
         resource: &ObservedCluster,
         cluster_json: &Value,
     ) -> Option<String> {
-        let has_windows =
-            cluster_json["spec"]["maintenance"]["windows"].as_array().is_some_and(|it| !it.is_empty());
+        let has_windows = cluster_json["spec"]["maintenance"]["windows"]
+            .as_array()
+            .is_some_and(|it| !it.is_empty());
         // A full database, a restart from size 0 and a restore all start members with the current spec.
         let restarts_anyway = resource.conditions.iter().any(|it| it.reason == "NoSpace")
             || resource.wanted == 0

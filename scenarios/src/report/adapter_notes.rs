@@ -31,7 +31,10 @@ impl AdapterNotes {
                  support it"
             )
         });
-        let unscored = self.unscored.iter().map(|it| format!("the operator {it} (this does not affect its score)"));
+        let unscored = self
+            .unscored
+            .iter()
+            .map(|it| format!("the operator {it} (this does not affect its score)"));
         let lacking = self.not_modelled.iter().map(|it| {
             format!(
                 "the cause is possibly a simulator \

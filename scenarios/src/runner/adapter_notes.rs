@@ -36,8 +36,10 @@ impl ScenarioRun<'_> {
             let category = Some(CheckCategory::GetsThere);
             return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
-        self.add_timeline_note(format!("{reason}. A fault was affecting the operator, so the run \
-            continues and the operator will be restarted"));
+        self.add_timeline_note(format!(
+            "{reason}. A fault was affecting the operator, so the run \
+            continues and the operator will be restarted"
+        ));
         Ok(())
     }
 

@@ -348,7 +348,8 @@ impl ScenarioRun<'_> {
             result.lost.len(),
             match result.compacted {
                 0 => String::new(),
-                count => format!(", {count} verified only indirectly because etcd had compacted them"),
+                count =>
+                    format!(", {count} verified only indirectly because etcd had compacted them"),
             },
         ));
         let lost = result.lost.first().cloned();

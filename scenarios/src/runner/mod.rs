@@ -416,14 +416,24 @@ impl ScenarioRun<'_> {
 
     fn emit_marker(&mut self, kind: MarkerKind, label: String, pod_name: Option<String>) {
         let at = self.user.elapsed();
-        (self.emit)(RunEvent::Marked(DiagramMarker { at, about: kind, what: label, whom: pod_name }));
+        (self.emit)(RunEvent::Marked(DiagramMarker {
+            at,
+            about: kind,
+            what: label,
+            whom: pod_name,
+        }));
     }
 
     /// Adds the changes since the last observation, and `split_brain_messages`, to the timeline. If a drill (restore
     /// test) has just passed, also increments the drill count.
-    fn add_changes_to_timeline(&mut self, observed: &Observation, split_brain_messages: Vec<String>) {
+    fn add_changes_to_timeline(
+        &mut self,
+        observed: &Observation,
+        split_brain_messages: Vec<String>,
+    ) {
         let changes = timeline::describe_observation_changes(self.last.as_ref(), observed);
-        let split_brains = split_brain_messages.into_iter().map(|what| (TimelineEntrySource::Other, what));
+        let split_brains =
+            split_brain_messages.into_iter().map(|what| (TimelineEntrySource::Other, what));
         for (kind, what) in changes.into_iter().chain(split_brains) {
             self.add_timeline_entry_at(observed.at, kind, what);
         }
@@ -444,7 +454,12 @@ impl ScenarioRun<'_> {
         self.add_timeline_entry_at(self.user.elapsed(), source, message);
     }
 
-    fn add_timeline_entry_at(&mut self, elapsed: Duration, source: TimelineEntrySource, message: String) {
+    fn add_timeline_entry_at(
+        &mut self,
+        elapsed: Duration,
+        source: TimelineEntrySource,
+        message: String,
+    ) {
         let entry = TimelineEntry { at: elapsed, what: message, kind: source };
         self.timeline.push(entry.clone());
         (self.emit)(RunEvent::Happened(entry));

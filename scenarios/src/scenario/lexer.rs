@@ -48,7 +48,8 @@ pub fn split_words(line: &str) -> Result<Vec<Word>, UnclosedDelimiter> {
 }
 
 fn find_closing_quote(chars: &[char], opening_index: usize) -> Result<usize, UnclosedDelimiter> {
-    let unclosed = UnclosedDelimiter { column: opening_index + 1, length: chars.len() - opening_index };
+    let unclosed =
+        UnclosedDelimiter { column: opening_index + 1, length: chars.len() - opening_index };
     let after = opening_index + 1;
     // Curly quotes may appear inside straight quotes.
     let same = chars[after..].iter().position(|c| *c == chars[opening_index]);
@@ -60,7 +61,8 @@ fn find_closing_quote(chars: &[char], opening_index: usize) -> Result<usize, Unc
 /// Returns the index of the brace that closes a flow-style YAML mapping, ignoring braces in quoted strings.
 fn find_closing_brace(chars: &[char], opening_index: usize) -> Result<usize, UnclosedDelimiter> {
     let (mut depth, mut quote, mut previous) = (0, None, '{');
-    let mut rest = chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(opening_index);
+    let mut rest =
+        chars.iter().map(|c| to_ascii_quote(*c).unwrap_or(*c)).enumerate().skip(opening_index);
     while let Some((at, c)) = rest.next() {
         match (quote, c) {
             (Some('"'), '\\') => drop(rest.next()),

@@ -59,7 +59,8 @@ pub fn find_matching(pattern_or_path: &str) -> Result<Vec<NamedScenario>, LoadEr
     if !pattern_or_path.contains('*') || pattern_or_path.contains('/') {
         return find(pattern_or_path).map(|entry| vec![entry]);
     }
-    let fitting = BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(pattern_or_path, name));
+    let fitting =
+        BUILT_IN_SCENARIOS.iter().filter(|(name, _)| matches_wildcard(pattern_or_path, name));
     let found = fitting.map(|(name, _)| find(name)).collect::<Result<Vec<_>, _>>()?;
     if found.is_empty() { Err(unknown_scenario_error(pattern_or_path)) } else { Ok(found) }
 }

@@ -26,7 +26,10 @@ pub struct SentenceMismatch {
 /// # Errors
 ///
 /// When the line matches no pattern that is allowed in `section`.
-pub fn parse_statement(words: &[Word], section: FileSection) -> Result<Statement, SentenceMismatch> {
+pub fn parse_statement(
+    words: &[Word],
+    section: FileSection,
+) -> Result<Statement, SentenceMismatch> {
     match_sentence_or_alias(words, |sentence| sentence.places.contains(&section))
 }
 

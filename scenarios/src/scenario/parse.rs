@@ -158,8 +158,11 @@ impl<'a> ScenarioParser<'a> {
             Statement::VolumesIn(reach) => {
                 let known = std::mem::replace(&mut self.surroundings.places.volumes, reach);
                 if known != VolumeTopology::default() {
-                    self.add_line_error(line, "a scenario can have only one `volumes are \
-                        node-local` or `volumes in zones` line");
+                    self.add_line_error(
+                        line,
+                        "a scenario can have only one `volumes are \
+                        node-local` or `volumes in zones` line",
+                    );
                 }
             }
             Statement::Unscripted => self.unscripted = true,

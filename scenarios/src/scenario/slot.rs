@@ -98,7 +98,9 @@ pub(super) fn parse_placeholder_value(slot: &str, words: &[Word]) -> Result<Slot
         "size" | "ordinal" => parse_number(text, 0, MAX_CLUSTER_SIZE),
         "seed" => {
             let seed = text.parse().map(SlotValue::Seed);
-            seed.map_err(|_| format!("`{text}` is not a valid seed: use an unsigned 64-bit integer"))
+            seed.map_err(|_| {
+                format!("`{text}` is not a valid seed: use an unsigned 64-bit integer")
+            })
         }
         "rate" | "count" => parse_number(text, 0, 10_000),
         "keys" => parse_number(text, 1, 10_000),
@@ -199,7 +201,11 @@ fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
         ["member", ordinal] => FaultTarget::Ordinal(parse_in_range(ordinal, 0, MAX_CLUSTER_SIZE)?),
         _ => {
             let expected = describe_expected_value("member");
-            return Err(format!("`{}` is not a valid fault target. Use {}", texts.join(" "), expected));
+            return Err(format!(
+                "`{}` is not a valid fault target. Use {}",
+                texts.join(" "),
+                expected
+            ));
         }
     };
     Ok(SlotValue::Member(target))
@@ -222,16 +228,21 @@ fn parse_name(text: &str) -> Result<SlotValue, String> {
 fn parse_annotation_key(text: &str) -> Result<SlotValue, String> {
     let fine = text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
-    fine.then(|| SlotValue::Text(text.to_owned()))
-        .ok_or_else(|| format!("`{text}` is not a valid annotation key. Use a key such as \
-            etcd.etcd.io/paused"))
+    fine.then(|| SlotValue::Text(text.to_owned())).ok_or_else(|| {
+        format!(
+            "`{text}` is not a valid annotation key. Use a key such as \
+            etcd.etcd.io/paused"
+        )
+    })
 }
 
 fn parse_title(text: &str) -> Result<SlotValue, String> {
     let fine = !text.trim().is_empty() && text.trim() == text;
-    fine.then(|| SlotValue::Text(text.to_owned()))
-        .ok_or_else(|| "the text in quotes must not be empty, and must not start or end with \
-            whitespace".to_owned())
+    fine.then(|| SlotValue::Text(text.to_owned())).ok_or_else(|| {
+        "the text in quotes must not be empty, and must not start or end with \
+            whitespace"
+            .to_owned()
+    })
 }
 
 /// Describes the value that a placeholder such as `<size>` expects, for error messages.

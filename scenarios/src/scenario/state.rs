@@ -179,8 +179,7 @@ impl ScenarioState {
     }
 
     pub(super) fn require_unscripted(&self) -> Result<(), String> {
-        let why =
-            "this line works only in unscripted mode, where actions may overlap in any order. Add \
+        let why = "this line works only in unscripted mode, where actions may overlap in any order. Add \
              the line `unscripted` before the first step";
         require_or_error(self.unscripted, why)
     }
@@ -265,8 +264,11 @@ impl ScenarioState {
             BackupReadable => self.require_cluster().map(drop),
             Drilled { .. } => {
                 let size = self.require_cluster()?;
-                require_or_error(size > 0, "no drill (restore test) can pass here, because \
-                    nothing is backed up while the cluster is at size 0")?;
+                require_or_error(
+                    size > 0,
+                    "no drill (restore test) can pass here, because \
+                    nothing is backed up while the cluster is at size 0",
+                )?;
                 let why = "no drills (restore tests) are scheduled at this point: add `schedule \
                      backups and drills every 2m` first";
                 require_or_error(self.has_drills, why)
@@ -293,8 +295,10 @@ impl ScenarioState {
     /// not be paused. Unless `count` is 0, the cluster must also have no external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
-        let why = format!("this line expects size {count}, but the cluster's desired size is \
-            {size} at this point");
+        let why = format!(
+            "this line expects size {count}, but the cluster's desired size is \
+            {size} at this point"
+        );
         require_or_error(count == size, &why)?;
         require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
         let why = "this line expects a cluster size, but the cluster still has members that the \

@@ -14,8 +14,10 @@ pub fn parse_version(text: &str) -> Result<EtcdVersion, String> {
     let plain = text.trim().trim_start_matches(['v', 'V']);
     let read = plain.parse::<EtcdVersion>().ok();
     let Some(version) = read.filter(|version| version.to_string() == plain) else {
-        return Err(format!("`{text}` is not a valid etcd version. Use a full version such as \
-            3.5.21"));
+        return Err(format!(
+            "`{text}` is not a valid etcd version. Use a full version such as \
+            3.5.21"
+        ));
     };
     if !plain.parse().is_ok_and(Supported::is_supported) {
         return Err(format!(

@@ -60,7 +60,8 @@ async fn restart_after_each_kill(operator: Operator, keep_stopped: Arc<AtomicBoo
 }
 
 fn restart_if_killed(operator: &Operator, keep_stopped: &AtomicBool) {
-    if operator.exit_status() == Some(OperatorExit::Killed) && !keep_stopped.load(Ordering::Relaxed) {
+    if operator.exit_status() == Some(OperatorExit::Killed) && !keep_stopped.load(Ordering::Relaxed)
+    {
         operator.restart(operator_options());
     }
 }

@@ -112,7 +112,8 @@ fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError
 
 #[cfg(target_os = "linux")]
 fn prepare_process(etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
-    let program = EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
+    let program =
+        EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
 }
 
@@ -133,7 +134,8 @@ pub fn prepare_with_operator(
     if kind != WorldKind::Process {
         return prepare_in_namespaces(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
-    let program = EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
+    let program =
+        EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     let foreign = Some(foreign);
     prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
 }

@@ -89,7 +89,7 @@ fn score_card_reports_data_loss_and_incorrect_status() {
     let says = [
         "lost or put at risk in 1 of 1 runs",
         "inaccurate for too long in 1 of 1 runs",
-        "not offered: upgrade to",
+        "does not support `upgrade to",
         "deletes objects without a UID precondition",
     ];
     if checkout.assert_command(&[&card, &CARELESS_OPERATOR_ARGS], 1, &says) {

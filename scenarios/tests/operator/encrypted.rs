@@ -91,7 +91,7 @@ async fn create_with_continuous_backup(stage: &Stage) {
         json!({"store": volume_store(), "schedule": "0 0 1 6 *", "continuous": {"interval": "2s"}});
     create_cluster_with_backup_volume(stage, 1, json!({})).await;
     stage.edit(json!({"backup": options})).await;
-    wait_for_condition_text(stage, "every write is archived").await;
+    wait_for_condition_text(stage, "new writes are archived every 2s").await;
 }
 
 /// Applies `spec`, waits for the log archiver to pick it up, writes `value` and waits until it is archived. Returns the
@@ -173,7 +173,10 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             store_private_keys(&stage, &[&AgeKey::new()]).await;
             wait_for_condition_text(
                 &stage,
-                &format!("(recipients: {}): the file is encrypted with a different", key.public_key()),
+                &format!(
+                    "(recipients: {}): the file is encrypted with a different",
+                    key.public_key()
+                ),
             )
             .await;
             assert_eq!(first_pod_uid(&stage).await, pod);
@@ -213,8 +216,11 @@ fn log_archiving_continues_across_key_changes() {
         store_private_keys(&stage, &[&new]).await;
         set_identity_secret_ref(&stage).await;
         let id = restore_in_place(&stage, &format!("@{moment}")).await;
-        wait_for_condition_text(&stage, ".jsonl.zst.age: the file is encrypted with a different key")
-            .await;
+        wait_for_condition_text(
+            &stage,
+            ".jsonl.zst.age: the file is encrypted with a different key",
+        )
+        .await;
         assert_eq!(first_pod_uid(&stage).await, pod);
         store_private_keys(&stage, &[&new, &old]).await;
         wait_for_new_cluster_id(&stage, &id).await;

@@ -32,7 +32,7 @@ fn approve_reuses_the_volumes_of_a_deleted_cluster() {
         stage.put(0, "kept", "october").await;
         let refused = approve::approve(&session, "demo", Some("use-volumes")).await;
         let refused = refused.expect_err("nothing waits for that").to_string();
-        assert!(refused.contains("has no pending approval use-volumes"), "{refused}");
+        assert!(refused.contains("has no pending approval named `use-volumes`"), "{refused}");
         let noted = async || {
             let claims = stage.all::<k8s_openapi::api::core::v1::PersistentVolumeClaim>().await;
             claims.iter().all(|it| it.annotations().contains_key("etcd.etcd.io/member"))
@@ -45,8 +45,14 @@ fn approve_reuses_the_volumes_of_a_deleted_cluster() {
         let offers = async || approve::pending_approvals(&cluster_status(&stage).await).len() == 2;
         stage.until("both approvals are offered", offers).await;
         let told = status::cluster_status(&session, "demo").await.expect("a status");
-        assert!(told.contains("EarlierClusterKept (Degraded is True for"), "{told}");
-        assert!(told.contains("more: kubectl etcd manual EarlierClusterKept"), "{told}");
+        assert!(
+            told.contains("EarlierClusterKept (condition Degraded has been True for"),
+            "{told}"
+        );
+        assert!(
+            told.contains("For details, run: kubectl etcd manual EarlierClusterKept"),
+            "{told}"
+        );
         assert!(told.contains("use-volumes") && told.contains("start-empty"), "{told}");
         let listed = list::list_as_table(&session, true).await.expect("a list");
         assert!(listed.contains("EarlierClusterKept"), "{listed}");
@@ -110,7 +116,7 @@ fn a_member_restarts_on_demand_but_not_while_the_cluster_is_paused() {
         stage.until("paused", paused).await;
         let unknown = lifecycle::restart(&session, "demo", Some("7")).await;
         let unknown = unknown.expect_err("there is none").to_string();
-        assert!(unknown.contains("its members are demo-0, demo-1, demo-2"), "{unknown}");
+        assert!(unknown.contains("Its members are demo-0, demo-1, demo-2"), "{unknown}");
         lifecycle::restart(&session, "demo", Some("1")).await.expect("it is written");
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
         assert_eq!(uid("demo-1").await, first, "no restart while paused");

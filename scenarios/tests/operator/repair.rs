@@ -350,7 +350,7 @@ fn quorum_lost_for_good_is_told_and_left_alone_until_the_user_gives_the_word() {
         stage.annotate(WORD, "deadbeef/1").await;
         sleep(Duration::from_secs(60)).await;
         let (_, _, message) = stage.condition("Degraded").await;
-        assert!(message.contains("the annotation value \"deadbeef/1\""), "{message}");
+        assert!(message.contains("The annotation value \"deadbeef/1\""), "{message}");
         let still = stage.objects::<ConfigMap>().get("demo-config").await.unwrap();
         assert_eq!(alone.data, still.data);
 

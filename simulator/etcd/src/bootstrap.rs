@@ -21,7 +21,10 @@ use super::{
 };
 
 /// Returns the members of `--initial-cluster`, with IDs computed as etcd does.
-pub(super) fn initial_members(cluster: &BTreeMap<String, Vec<Url>>, cluster_token: &str) -> Vec<PbMember> {
+pub(super) fn initial_members(
+    cluster: &BTreeMap<String, Vec<Url>>,
+    cluster_token: &str,
+) -> Vec<PbMember> {
     let members = cluster.iter().map(|(name, urls)| {
         let peer_ur_ls = urls_to_strings(urls);
         let id = identity::member_id(&peer_ur_ls, cluster_token, None);

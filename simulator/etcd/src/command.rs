@@ -74,7 +74,11 @@ impl Op {
                 format!("{verb} alarm {}", alarm.alarm)
             }
             Self::UpdateMember(member) => {
-                format!("set the peer URLs of member {:x} to {}", member.id, member.peer_ur_ls.join(","))
+                format!(
+                    "set the peer URLs of member {:x} to {}",
+                    member.id,
+                    member.peer_ur_ls.join(",")
+                )
             }
             Self::Downgrade(to) if to.is_empty() => "cancel the downgrade".to_owned(),
             Self::Downgrade(to) => format!("enable the cluster downgrade to etcd {to}"),

@@ -49,7 +49,10 @@ fn new_bucket_row(key: &str, value: impl Into<Vec<u8>>) -> Row {
 
 /// Encodes `state` as a database file, without the trailing checksum. `storage_version` is `None` if the etcd
 /// release does not record one.
-pub(super) fn encode_database(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<u8> {
+pub(super) fn encode_database(
+    state: &ReplicatedState,
+    storage_version: Option<Version>,
+) -> Vec<u8> {
     let mut writer = DatabaseWriter::new(DEFAULT_PAGE_SIZE);
     let mut pages = Vec::new();
     let mut bucket = |name: &'static str, rows: &mut dyn Iterator<Item = Row>| {

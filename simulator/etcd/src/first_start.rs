@@ -191,7 +191,8 @@ async fn fetch_remote_members(
     timeout_per_peer: Duration,
 ) -> Option<(Vec<PbMember>, u64)> {
     for url in urls {
-        let reply = query_peer(process, config, url, PeerOperation::Members, Some(timeout_per_peer)).await;
+        let reply =
+            query_peer(process, config, url, PeerOperation::Members, Some(timeout_per_peer)).await;
         let Some(reply) = reply else {
             let address = format!("{url}/members");
             process.log(LogLevel::Warn, "failed to get cluster response", &[("address", &address)]);
@@ -212,7 +213,8 @@ async fn check_advertised_peer_urls(
     let (advertised, initial_cluster_urls) =
         (urls_to_strings(&config.advertise_peer), urls_to_strings(initial_cluster_urls));
     let deadline = Instant::now() + Duration::from_secs(30);
-    let Err(error) = check_urls_equal(process, &advertised, &initial_cluster_urls, deadline).await else {
+    let Err(error) = check_urls_equal(process, &advertised, &initial_cluster_urls, deadline).await
+    else {
         return Ok(());
     };
     let name = &config.name;

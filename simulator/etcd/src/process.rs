@@ -253,11 +253,17 @@ impl Process {
     }
 
     /// Exits with etcd's "invalid downgrade" error, which means that `member_version` is older than `cluster_version`.
-    pub(super) fn exit_with_downgrade_error(&self, member_version: Version, cluster_version: Version) {
+    pub(super) fn exit_with_downgrade_error(
+        &self,
+        member_version: Version,
+        cluster_version: Version,
+    ) {
         let (own, cluster_version) = (member_version.to_string(), cluster_version.to_string());
         let (cluster_version, _) = cluster_version.rsplit_once('.').unwrap_or_default();
-        let versions =
-            [("current-server-version", own.as_str()), ("determined-cluster-version", cluster_version)];
+        let versions = [
+            ("current-server-version", own.as_str()),
+            ("determined-cluster-version", cluster_version),
+        ];
         let message = "invalid downgrade; server version is lower than determined cluster version";
         self.trace(message);
         self.log(LogLevel::Fatal, message, &versions);

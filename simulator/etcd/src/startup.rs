@@ -220,7 +220,10 @@ async fn open_data_dir(
     Ok((data, true))
 }
 
-fn check_cluster_version(cluster_version: Option<&str>, member_version: Version) -> Result<(), StartupError> {
+fn check_cluster_version(
+    cluster_version: Option<&str>,
+    member_version: Version,
+) -> Result<(), StartupError> {
     let Some(determined) = cluster_version.and_then(|text| text.parse::<Version>().ok()) else {
         return Ok(());
     };

@@ -236,7 +236,9 @@ mod tests {
         hosts.remove(first);
         let next: Vec<_> = (0..3).map(|_| hosts.ip(hosts.add("b").unwrap())).collect();
         assert_eq!(next.iter().position(|ip| *ip == address), Some(2));
-        assert!(hosts.add("c").unwrap_err().to_string().starts_with("no address left for host \"c\""));
+        assert!(
+            hosts.add("c").unwrap_err().to_string().starts_with("no address left for host \"c\"")
+        );
     }
 
     #[test]

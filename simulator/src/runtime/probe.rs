@@ -47,7 +47,9 @@ async fn send_probe<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let stream = connect_future.await.map_err(|error| format!("dial tcp {pod_address}: connect: {error}"))?;
+    let stream = connect_future
+        .await
+        .map_err(|error| format!("dial tcp {pod_address}: connect: {error}"))?;
     if probe.is_tcp_only() {
         return Ok(http::StatusCode::OK.as_u16());
     }

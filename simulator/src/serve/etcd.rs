@@ -123,7 +123,11 @@ fn wait_for_exit(name: String, process: ProcessHandle) -> BoxFuture<ExitedMember
 }
 
 /// Returns the etcd flags that statically bootstrap this member.
-fn member_bootstrap_flags(cluster_token: &str, member_index: usize, addresses: &[IpAddr]) -> Vec<String> {
+fn member_bootstrap_flags(
+    cluster_token: &str,
+    member_index: usize,
+    addresses: &[IpAddr],
+) -> Vec<String> {
     let peers = addresses.iter().enumerate();
     let listed: Vec<String> =
         peers.map(|(index, ip)| format!("m{index}=http://{ip}:2380")).collect();

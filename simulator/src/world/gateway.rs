@@ -77,7 +77,10 @@ async fn proxy_kubernetes(
 ) -> Result<(), BoxError> {
     let upstream = ServiceBuilder::new()
         .layer(instrumentation.counter.kubernetes_counting_layer())
-        .layer(InterceptLayer { hook: Some(instrumentation.hook.clone()), to: CallDestination::Kubernetes })
+        .layer(InterceptLayer {
+            hook: Some(instrumentation.hook.clone()),
+            to: CallDestination::Kubernetes,
+        })
         .service(legacy::Client::builder(TokioExecutor::new()).build(connector))
         .boxed_clone();
     let service = service_fn(move |request| {

@@ -286,7 +286,11 @@ fn rewrite_watch(
 
 /// Appends a `chunk` of a watch stream to `line_buffer`. Removes each complete line from the buffer, passes it through
 /// `rewriter`, and returns the results. An incomplete last line stays in the buffer for the next call.
-fn rewrite_complete_lines(line_buffer: &mut Vec<u8>, chunk: &[u8], rewriter: &WatchRewriter) -> Bytes {
+fn rewrite_complete_lines(
+    line_buffer: &mut Vec<u8>,
+    chunk: &[u8],
+    rewriter: &WatchRewriter,
+) -> Bytes {
     line_buffer.extend_from_slice(chunk);
     let end = line_buffer.iter().rposition(|byte| *byte == b'\n');
     let rest = line_buffer.split_off(end.map_or(0, |end| end + 1));
@@ -311,7 +315,10 @@ fn watch_expired_event() -> Bytes {
     format!("{line}\n").into()
 }
 
-fn error_response(destination: CallDestination, error: &InjectedError) -> Response<BoxedResponseBody> {
+fn error_response(
+    destination: CallDestination,
+    error: &InjectedError,
+) -> Response<BoxedResponseBody> {
     let InjectedError { code, reason, message } = error;
     let (builder, body) = match destination {
         CallDestination::Kubernetes => {

@@ -35,8 +35,8 @@ pub(super) fn sign_certificate(
     now: Timestamp,
 ) -> Result<PemKeyPair, String> {
     let PemKeyPair { certificate, key } = ca;
-    let signed =
-        ::operator::tls::CertKeyPair { certificate, key }.issue_server_certificate(subject_alt_names, now);
+    let signed = ::operator::tls::CertKeyPair { certificate, key }
+        .issue_server_certificate(subject_alt_names, now);
     let signed = signed.map_err(|error| error.to_string())?;
     Ok(PemKeyPair { certificate: signed.certificate, key: signed.key })
 }

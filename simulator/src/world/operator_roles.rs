@@ -11,9 +11,7 @@ use crate::kubernetes::object::Meta;
 
 /// The manifest has no ServiceAccount for the operator to run as.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "the operator's manifest has no ServiceAccount. Add one for the operator to run as"
-)]
+#[error("the operator's manifest has no ServiceAccount. Add one for the operator to run as")]
 pub struct MissingServiceAccount;
 
 impl World {

@@ -47,7 +47,9 @@ pub enum ArchiverError {
     /// No member has responded since the archiver started.
     #[error("the log archiver failed to reach the cluster. Last error")]
     Unreached(#[source] ConnectionError),
-    #[error("writes since {until:.0} are not backed up, because the archiver failed to store {file}")]
+    #[error(
+        "writes since {until:.0} are not backed up, because the archiver failed to store {file}"
+    )]
     NotStored {
         /// The time up to which all writes are safely in the backup store.
         until: Timestamp,

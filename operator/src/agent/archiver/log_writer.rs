@@ -127,7 +127,10 @@ impl LogWriter {
             let what = format!(
                 "the cluster has ID {:x} and quorum recovery count {}, but the log was written \
                  for ID {:x} and count {}",
-                 cluster_history.cluster, cluster_history.recoveries, known.cluster, known.recoveries
+                cluster_history.cluster,
+                cluster_history.recoveries,
+                known.cluster,
+                known.recoveries
             );
             return Err(ArchiverError::OtherHistory(what));
         }

@@ -169,9 +169,7 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some(
-                    "the next transaction is so large that the etcd watch timed out".to_owned(),
-                )
+                Some("the next transaction is so large that the etcd watch timed out".to_owned())
             }
             _ => None,
         };
@@ -237,7 +235,7 @@ impl LogArchiver<'_> {
             return needed(format!(
                 "the store has no full backup taken since the cluster was last created, restored or \
                  recovered from quorum loss (cluster ID: {:x}, quorum recoveries: {})",
-                 history.cluster, history.recoveries
+                history.cluster, history.recoveries
             ));
         };
         let (last, origin) = (position.last, position.origin);

@@ -50,8 +50,10 @@ pub struct HistoryId {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a valid cluster history ID. Expected a hexadecimal cluster ID, a hyphen and \
-    the number of quorum recoveries, such as 7c1e-0")]
+#[error(
+    "{0:?} is not a valid cluster history ID. Expected a hexadecimal cluster ID, a hyphen and \
+    the number of quorum recoveries, such as 7c1e-0"
+)]
 pub struct InvalidHistoryId(String);
 
 impl fmt::Display for HistoryId {

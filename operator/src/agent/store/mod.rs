@@ -139,8 +139,10 @@ pub(super) fn with_configuration_hint(message: String) -> String {
     let lower = message.to_lowercase();
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
         Some((_, advice)) => {
-            format!("the store rejected a request: {advice} in the store configuration. \
-                The error was: {message}")
+            format!(
+                "the store rejected a request: {advice} in the store configuration. \
+                The error was: {message}"
+            )
         }
         None => message,
     }

@@ -175,7 +175,9 @@ async fn failed_listing_rejects_the_store_unless_access_is_denied() {
     let wrong = "<Code>AuthorizationHeaderMalformed</Code> the region 'us-east-1' is wrong";
     let wrong = with_configuration_hint(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
     assert!(
-        wrong.starts_with("the store rejected a request: set region in the store configuration. The error was: "),
+        wrong.starts_with(
+            "the store rejected a request: set region in the store configuration. The error was: "
+        ),
         "{wrong}"
     );
     let may_only_store = refused(StatusCode::FORBIDDEN, "<Code>AccessDenied</Code>").await;

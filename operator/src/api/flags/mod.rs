@@ -173,9 +173,9 @@ fn feature_gate_advice(item: &str) -> String {
     let flag = SUPPORTED_FLAGS.iter().find(|(_, form, _)| matches!(form, Gate(it) if *it == gate));
     match (flag, gate) {
         (Some((flag, ..)), _) => format!("Instead of the feature gate {gate}, set the flag {flag}"),
-        (None, "CompactHashCheck") => format!(
-            "Instead of the feature gate {gate}, set spec.options.compactHashCheck"
-        ),
+        (None, "CompactHashCheck") => {
+            format!("Instead of the feature gate {gate}, set spec.options.compactHashCheck")
+        }
         (None, "InitialCorruptCheck") => format!("{gate} {INITIAL_CORRUPT_CHECK_MESSAGE}"),
         (None, _) => format!("The feature gate {gate} is not supported: remove it"),
     }

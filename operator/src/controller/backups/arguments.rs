@@ -36,7 +36,8 @@ pub(super) fn optional_backup_args(
 /// an on-demand backup, or if the cluster's backup settings are invalid.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
-    let prunes = effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
+    let prunes =
+        effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
     let rule = options.filter(|_| prunes).map(|it| &it.keep);
     let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
     rule.into_iter().flatten().collect()

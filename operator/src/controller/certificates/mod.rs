@@ -381,7 +381,8 @@ impl CertificateReconciler<'_> {
             return Ok(ActiveCertificates::issue_initial_with_policy(target, policy)?);
         };
         let next = self.next_rotation_certificates(current, target, policy).await?;
-        if *current != next && self.publish_certificates(current, target.signers).await?.has_changed {
+        if *current != next && self.publish_certificates(current, target.signers).await?.has_changed
+        {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.
             let gateway = next.gateway;
             return Ok(ActiveCertificates { changed: target.now, gateway, ..current.clone() });

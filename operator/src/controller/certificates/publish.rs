@@ -52,7 +52,8 @@ impl CertificateReconciler<'_> {
                 }
                 // The conflict affects only this user.
                 Err(CertificateError::Changed(object)) => {
-                    let why = format!("{object} was modified concurrently. The operator will retry");
+                    let why =
+                        format!("{object} was modified concurrently. The operator will retry");
                     published.without.insert(user.name_any(), why);
                 }
                 Err(other) => return Err(other),

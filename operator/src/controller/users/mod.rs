@@ -19,8 +19,7 @@ use tracing::{debug, info, warn};
 use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
 use crate::{
     api::{
-        SpecError,
-        EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, TlsMode,
+        EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, SpecError, TlsMode,
         version::EtcdVersion,
     },
     cluster::{desired::Desired, identity::ClusterKey},

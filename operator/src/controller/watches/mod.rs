@@ -324,7 +324,12 @@ impl<'a> WatchBuilder<'a> {
         requirement: CacheRequirement,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
-        self.watch_managed_kind(requirement, |_| (), move |event| writer.apply_watcher_event(event), drop);
+        self.watch_managed_kind(
+            requirement,
+            |_| (),
+            move |event| writer.apply_watcher_event(event),
+            drop,
+        );
         store
     }
 

@@ -66,7 +66,11 @@ impl SecretVersions {
     }
 }
 
-fn record_version(by_cluster: &mut VersionsByCluster, secret: &PartialObjectMeta<Secret>, exists: bool) {
+fn record_version(
+    by_cluster: &mut VersionsByCluster,
+    secret: &PartialObjectMeta<Secret>,
+    exists: bool,
+) {
     let Some(cluster) = owning_cluster(secret) else { return };
     let (mut versions, name) =
         (by_cluster.remove(&cluster).unwrap_or_default(), hash(&secret.metadata.name));

@@ -95,7 +95,8 @@ where
         Err(error) => debug!(%error, "watch failed, retrying"),
     });
     let pace = move |event: watcher::Result<Event<K>>| {
-        let is_denied = requirement != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
+        let is_denied =
+            requirement != CacheRequirement::Required && event.as_ref().is_err_and(is_denied);
         let pause = is_denied.then(|| sleep(DENIED_WATCH_RETRY_DELAY));
         let pause = OptionFuture::from(pause).into_stream().filter_map(|_| ready(None));
         stream::once(ready(event)).chain(pause)

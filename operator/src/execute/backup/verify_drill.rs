@@ -55,7 +55,10 @@ impl Executor<'_> {
         };
         info!(
             cluster,
-            backup, result, detail, "the drill (restore test) compared the restored keys with the backup"
+            backup,
+            result,
+            detail,
+            "the drill (restore test) compared the restored keys with the backup"
         );
         let result = match found {
             DrillHashComparison::Same => Ok(None),

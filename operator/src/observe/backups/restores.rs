@@ -412,9 +412,10 @@ impl RestoreResolver<'_> {
     ) -> Result<RestoreSource, RestoreSourceError> {
         let (to, name) = match target.trim().eq_ignore_ascii_case(LATEST_BACKUP) {
             true => (None, LATEST_RESTORE_TARGET),
-            false => {
-                (Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?), prefixed_target)
-            }
+            false => (
+                Some(target.parse().map_err(|why: InvalidRestoreTarget| why.to_string())?),
+                prefixed_target,
+            ),
         };
         let Some(options) = &self.cluster.spec.backup else {
             let why = "point-in-time recovery needs a backup store. Set spec.backup.store";
@@ -464,8 +465,8 @@ impl RestoreResolver<'_> {
         let created = latest.creation_timestamp().map(|it| it.0);
         let made: Vec<BackupTimes> =
             known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
-        let is_of_earlier_request =
-            created.is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
+        let is_of_earlier_request = created
+            .is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
         let is_retry_due =
             created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
         Ok(match status.phase {

@@ -81,6 +81,10 @@ fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<St
     let running = RunningVersions { latest, earliest: versions.into_iter().min()? };
     let target = desired.version;
     let is_refused = running.is_minor_downgrade(target) || running.check_change_to(target).is_err();
-    is_refused.then(|| format!("the earlier cluster's members ran etcd {latest}. Set spec.version \
-        to that version first"))
+    is_refused.then(|| {
+        format!(
+            "the earlier cluster's members ran etcd {latest}. Set spec.version \
+        to that version first"
+        )
+    })
 }

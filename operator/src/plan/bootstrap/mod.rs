@@ -91,7 +91,11 @@ pub(super) fn treat_outage_as_first_start(
 
 fn wait_for_initial_members(desired: &Desired, observed: &Observed, initial_size: u32) -> Waiting {
     let answering = observed.reports.values().filter(|report| report.is_ok()).count();
-    Waiting::FirstMembers { answering, wanted: initial_size, trouble: first_pod_problem(desired, observed) }
+    Waiting::FirstMembers {
+        answering,
+        wanted: initial_size,
+        trouble: first_pod_problem(desired, observed),
+    }
 }
 
 /// Finishes a bootstrap that an earlier operator release began. In those releases, each member creates its own data

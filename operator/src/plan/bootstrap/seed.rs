@@ -68,9 +68,9 @@ pub enum SeedDeletion {
 impl fmt::Display for SeedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Create { cluster, .. } if cluster.members == 1 => {
-                f.write_str("create the PVC of the initial member, and the pod that initializes that volume")
-            }
+            Self::Create { cluster, .. } if cluster.members == 1 => f.write_str(
+                "create the PVC of the initial member, and the pod that initializes that volume",
+            ),
             Self::Create { cluster, .. } => write!(
                 f,
                 "create the PVCs of {} initial members, and the pods that initialize those volumes",
@@ -262,8 +262,13 @@ impl SeedPlanner<'_> {
 
 /// Whether a wrong StorageClass may be why a pod is unschedulable. True if the PVC's class differs from the spec and
 /// the scheduler's message mentions a volume.
-fn may_be_wrong_storage_class(pvc_class: &str, desired_class: Option<&str>, scheduler_message: &str) -> bool {
-    desired_class.is_some_and(|it| it != pvc_class) && scheduler_message.to_lowercase().contains("volume")
+fn may_be_wrong_storage_class(
+    pvc_class: &str,
+    desired_class: Option<&str>,
+    scheduler_message: &str,
+) -> bool {
+    desired_class.is_some_and(|it| it != pvc_class)
+        && scheduler_message.to_lowercase().contains("volume")
 }
 
 /// Returns advice on the PVC's StorageClass if the scheduler reports an unbound PVC in `pod_message`. The scheduler's
@@ -272,10 +277,12 @@ fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) ->
     let advice = match class.filter(|it| !it.is_empty()) {
         Some(class) => format!("Check that StorageClass {class} exists and can provision volumes"),
         None => "The PVC has no StorageClass, so it needs a default StorageClass or a matching \
-            PersistentVolume".to_owned(),
+            PersistentVolume"
+            .to_owned(),
     };
-    pod_message.contains("unbound immediate PersistentVolumeClaims")
-        .then(|| format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {pod_message}"))
+    pod_message.contains("unbound immediate PersistentVolumeClaims").then(|| {
+        format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {pod_message}")
+    })
 }
 
 #[cfg(test)]

@@ -10,11 +10,12 @@ use super::{
     external_removal::{removal_command, voter_removal_approval},
     removal_backup, steps,
 };
-use crate::{validate::Desired,
+use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::Observed,
     plan::{Action, Cluster, Waiting, outcome::RuleOutcome, quorum_size, recovery::advice::Advice},
+    validate::Desired,
 };
 
 /// Returns the external members whose removal the user has not approved.
@@ -123,20 +124,25 @@ pub(in crate::plan) fn have_externals_rebootstrapped(
 /// Returns a reason to delay a version change while an external member's minor version differs from the spec's. The
 /// cluster would otherwise run two minor versions, and members on the older version could no longer restart.
 pub(in crate::plan) fn wait_if_minor_version_differs(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let is_blocked = !cluster.others.is_empty() && runs_other_minor_version(cluster.desired, cluster.observed);
+    let is_blocked =
+        !cluster.others.is_empty() && runs_other_minor_version(cluster.desired, cluster.observed);
     is_blocked.then(|| Waiting::RemovalBeforeRollout {
         members: external_member_names(cluster),
-        command: (!is_any_removal_approved(cluster)).then(|| removal_command(cluster, &cluster.others)),
+        command: (!is_any_removal_approved(cluster))
+            .then(|| removal_command(cluster, &cluster.others)),
     })
 }
 
 /// Whether an external member's minor version differs from the spec's. The versions in the status count too, so that
 /// the result does not change while the external members are unreachable.
 pub(in crate::plan) fn runs_other_minor_version(desired: &Desired, observed: &Observed) -> bool {
-    let recorded = observed.recorded_external_members(&desired.identity).filter_map(|it| it.version.as_ref());
+    let recorded =
+        observed.recorded_external_members(&desired.identity).filter_map(|it| it.version.as_ref());
     let reported = observed.others.reports().map(|it| &it.version);
     let mut versions = recorded.chain(reported).filter_map(|it| it.parse().ok());
-    versions.any(|it| desired.version.is_later_minor_than(it) || it.is_later_minor_than(desired.version))
+    versions.any(|it| {
+        desired.version.is_later_minor_than(it) || it.is_later_minor_than(desired.version)
+    })
 }
 
 fn is_any_removal_approved(cluster: &Cluster<'_>) -> bool {

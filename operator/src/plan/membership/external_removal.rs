@@ -38,7 +38,9 @@ pub(in crate::plan) fn suggested_removal_approval(
     waiting: &Waiting,
 ) -> Option<Approval> {
     match waiting {
-        Waiting::OthersStay { .. } | Waiting::OtherMembers { .. } | Waiting::RemovalBeforeRollout { command: Some(_), .. } => {
+        Waiting::OthersStay { .. }
+        | Waiting::OtherMembers { .. }
+        | Waiting::RemovalBeforeRollout { command: Some(_), .. } => {
             Some(approval_to_remove_members(cluster, &cluster.others))
         }
         // Offered only once a backup has failed, so that approving twice does not waive a backup that would succeed.

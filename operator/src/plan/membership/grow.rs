@@ -127,8 +127,9 @@ fn learner_unreachable_reason(
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
     let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
     let is_unknown = others.reach_is_unknown || is_young;
-    (!cluster.others.is_empty() && is_unknown)
-        .then(|| format!("the operator has yet to confirm that the leader can reach the learner at {url}"))
+    (!cluster.others.is_empty() && is_unknown).then(|| {
+        format!("the operator has yet to confirm that the leader can reach the learner at {url}")
+    })
 }
 
 /// Whether the learner has been waiting for promotion for longer than `LEARNER_TIMEOUT`. If the time at which it was

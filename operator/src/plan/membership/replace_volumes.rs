@@ -168,5 +168,8 @@ fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
 }
 
 fn postpone_replacement(cluster: &Cluster<'_>, blocker: String) -> RuleOutcome {
-    RuleOutcome::Wait(Waiting::VolumeReplacement { left: outdated_voters(cluster).count(), why: blocker })
+    RuleOutcome::Wait(Waiting::VolumeReplacement {
+        left: outdated_voters(cluster).count(),
+        why: blocker,
+    })
 }

@@ -171,7 +171,8 @@ const INVALID_MEMBER_ID: u64 = 0;
 /// Parses an entry of the `fenced` annotation into an ordinal and a member ID. The entry is `demo-1` or `1`, optionally
 /// followed by `/ID` so that it does not match a later member with that ordinal.
 fn parse_fence_entry(desired: &Desired, fence_entry: &str) -> (Option<u32>, Option<u64>) {
-    let (name, id) = fence_entry.split_once('/').map_or((fence_entry, None), |(name, id)| (name, Some(id)));
+    let (name, id) =
+        fence_entry.split_once('/').map_or((fence_entry, None), |(name, id)| (name, Some(id)));
     let ordinal = desired.identity.ordinal_of_name(name).or_else(|| name.parse().ok());
     (ordinal, id.map(|id| parse_member_id(id).unwrap_or(INVALID_MEMBER_ID)))
 }

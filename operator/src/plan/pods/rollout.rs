@@ -195,7 +195,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
 
 /// Returns why a rollout cannot start: the maintenance window is closed, or external members must be removed first.
 fn wait_before_rollout(cluster: &Cluster<'_>, now: Timestamp) -> Option<Waiting> {
-    let what = describe_rollout(template::version_change(cluster.desired, cluster.observed).as_ref());
+    let what =
+        describe_rollout(template::version_change(cluster.desired, cluster.observed).as_ref());
     maintenance::wait_for_window(cluster.desired, cluster.observed, now, what)
         .or_else(|| external_members::wait_if_minor_version_differs(cluster))
 }
@@ -294,7 +295,12 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     })
 }
 
-fn rollout_wait_reason(cluster: &Cluster<'_>, outdated_count: usize, next_ordinal: u32, blocker: String) -> Waiting {
+fn rollout_wait_reason(
+    cluster: &Cluster<'_>,
+    outdated_count: usize,
+    next_ordinal: u32,
+    blocker: String,
+) -> Waiting {
     let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
         change: template::version_change(desired, cluster.observed),

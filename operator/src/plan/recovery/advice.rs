@@ -54,8 +54,10 @@ pub(in crate::plan) fn quorum_loss_advice(
         let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
         if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
-            advice.message =
-                format!("{steps}. The following alternative loses more data. {}", capitalize(&advice.message));
+            advice.message = format!(
+                "{steps}. The following alternative loses more data. {}",
+                capitalize(&advice.message)
+            );
         }
         return advice;
     }

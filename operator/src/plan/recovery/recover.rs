@@ -181,7 +181,8 @@ fn restart_with_force_new_cluster(
         (Some(report), Some(ran)) => report.leader.is_none() && ran >= SURVIVOR_ELECTION_TIMEOUT,
         // It would serve if it had read the new file. Replaying a large log may take a while.
         (None, Some(ran)) => {
-            previous_pod_uid == Some(pod.uid.as_str()) || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
+            previous_pod_uid == Some(pod.uid.as_str())
+                || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
         (None, None) => template::differs_from_synced_template(observed, pod),

@@ -250,5 +250,9 @@ pub(super) fn restore_in_progress_plan(
     is_fault: bool,
 ) -> Plan {
     let restore_failure = problem.clone().filter(|_| is_fault);
-    Plan { restoring: step, restore_failure, ..Plan::wait(Waiting::Restoring { trouble: problem, fault: is_fault }) }
+    Plan {
+        restoring: step,
+        restore_failure,
+        ..Plan::wait(Waiting::Restoring { trouble: problem, fault: is_fault })
+    }
 }

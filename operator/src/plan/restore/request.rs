@@ -76,7 +76,9 @@ pub(crate) fn rejection_message(
 fn rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);
-    rejections.find(|it| it.message.contains(&format!(" {annotation_value} "))).map(|it| it.message.clone())
+    rejections
+        .find(|it| it.message.contains(&format!(" {annotation_value} ")))
+        .map(|it| it.message.clone())
 }
 
 pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
@@ -86,13 +88,15 @@ pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
 }
 
 fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
-    outage_start(observed).is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
+    outage_start(observed)
+        .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
 }
 
 fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
     match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
-        RestoreTarget::Time(time) => (time > now)
-            .then(|| format!("target time {time} was in the future. Check the time zone in the request")),
+        RestoreTarget::Time(time) => (time > now).then(|| {
+            format!("target time {time} was in the future. Check the time zone in the request")
+        }),
         RestoreTarget::Revision(revision) => {
             // A follower may lag behind the revision that the user has read from the leader.
             let leader = observed.leader()?;
@@ -123,7 +127,9 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
     if exceeds(&recorded.blocked_since, BLOCKED_REQUEST_TIMEOUT) {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
-        return Some(format!("the restore was blocked for {minutes} minutes. Its last message was \"{why}\""));
+        return Some(format!(
+            "the restore was blocked for {minutes} minutes. Its last message was \"{why}\""
+        ));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
         format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())

@@ -165,7 +165,8 @@ pub fn restore_pod(
     now: Timestamp,
 ) -> Value {
     let identity = &desired.identity;
-    let (_, member) = identity.restored_cluster_and_member_id(&source.backup, source.replaces.as_ref());
+    let (_, member) =
+        identity.restored_cluster_and_member_id(&source.backup, source.replaces.as_ref());
     let dir = data_dir(member);
     let arguments = agent_fetch_arguments(desired, source, &dir, now);
     let data = json!({"name": "data", "mountPath": DATA_MOUNT});
@@ -206,7 +207,8 @@ pub fn restore_pod(
     push_to_array(&mut spec["volumes"], json!({"name": "data", "persistentVolumeClaim": claim}));
     spec["initContainers"] = match source.is_data_dir {
         true => {
-            let copy = data_dir_copy_container(image, source, template::agent_resources(&resources));
+            let copy =
+                data_dir_copy_container(image, source, template::agent_resources(&resources));
             json!([copy, etcd_sidecar_container(desired, source.size), fetch])
         }
         false => json!([fetch]),
@@ -299,7 +301,14 @@ fn agent_fetch_arguments(
         to_strings(["--file", &source.backup])
     } else if source.backup.starts_with(RESTORE_TARGET_PREFIX) {
         // A point-in-time target is not a backup name in the store, but it identifies the restored data on the volume.
-        to_strings(["--cluster", &source.cluster, "--from", LATEST_BACKUP, "--named", &source.backup])
+        to_strings([
+            "--cluster",
+            &source.cluster,
+            "--from",
+            LATEST_BACKUP,
+            "--named",
+            &source.backup,
+        ])
     } else {
         to_strings(["--cluster", &source.cluster, "--from", &source.backup])
     });

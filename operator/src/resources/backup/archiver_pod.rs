@@ -157,11 +157,15 @@ fn archiver_arguments(
     let [host, ..] = identity.client_dns_names();
     let store = json!(inputs.options.store).to_string();
     let cluster = identity.namespace_name_and_uid();
-    let (recoveries, address) = (inputs.recoveries.to_string(), format!("[::]:{ARCHIVER_HTTP_PORT}"));
+    let (recoveries, address) =
+        (inputs.recoveries.to_string(), format!("[::]:{ARCHIVER_HTTP_PORT}"));
     let mut arguments = to_strings(["agent", "follow", "--member", &host, "--store", &store]);
     arguments.extend(to_strings(["--cluster", &cluster, "--recoveries", &recoveries]));
     arguments.extend(to_strings(["--http-address", &address]));
-    let times = [("--interval", continuous.interval_seconds()), ("--log-hours", continuous.retention_hours())];
+    let times = [
+        ("--interval", continuous.interval_seconds()),
+        ("--log-hours", continuous.retention_hours()),
+    ];
     let times = times.into_iter().filter_map(|(flag, time)| Some((flag, time?)));
     arguments.extend(times.flat_map(|(flag, time)| [flag.to_owned(), time.to_string()]));
     arguments.extend(encryption_recipient_args(inputs.options));

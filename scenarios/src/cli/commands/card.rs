@@ -130,7 +130,8 @@ fn plan_run(
     (scenario, seed): (&str, u64),
     run_number: usize,
 ) -> PlannedRun {
-    let (operator, adapter) = (&options.operator[card_index], options.adapter[card_index].to_string_lossy());
+    let (operator, adapter) =
+        (&options.operator[card_index], options.adapter[card_index].to_string_lossy());
     let args = ["run", scenario, "--operator", operator, "--adapter", &adapter, "--fair", "--seed"];
     let mut args = args.map(str::to_owned).to_vec();
     args.push(seed.to_string());
@@ -142,8 +143,13 @@ fn plan_run(
     let link = html.map(|html| format!("{}-runs/{run_number}-{name}.html", plain(html)));
     let page = html.zip(link.as_ref()).map(|(html, link)| html.with_file_name(link));
     let reproduce = format!("scenarios {}", reproduce::join(&args));
-    let scored =
-        ScoredRun { story: scenario.to_owned(), seed, reproduce, page: link, ..ScoredRun::default() };
+    let scored = ScoredRun {
+        story: scenario.to_owned(),
+        seed,
+        reproduce,
+        page: link,
+        ..ScoredRun::default()
+    };
     PlannedRun { card: card_index, args, page, scored }
 }
 
@@ -204,8 +210,11 @@ async fn execute_run(run: PlannedRun) -> Result<(usize, ScoredRun, bool), Comman
     if output.status.code() == Some(EXIT_BAD_INPUT.into()) {
         return Err(CommandError::BadInput(stderr));
     }
-    let why =
-        if stderr.is_empty() { format!("`scenarios run` ended without a report ({})", output.status) } else { stderr };
+    let why = if stderr.is_empty() {
+        format!("`scenarios run` ended without a report ({})", output.status)
+    } else {
+        stderr
+    };
     let failed_to_start = output.status.code() == Some(Verdict::Crash.exit_code().into());
     Ok((card, ScoredRun { not_judged: Some(why), page: None, ..scored }, failed_to_start))
 }
@@ -216,7 +225,11 @@ fn write_html_page(
     runs_left: usize,
 ) -> Result<(), CommandError> {
     let Some(path) = &options.html else { return Ok(()) };
-    write_output_file("html", path, &render_html(cards, &describe_score_card_setup(options, runs_left)))
+    write_output_file(
+        "html",
+        path,
+        &render_html(cards, &describe_score_card_setup(options, runs_left)),
+    )
 }
 
 fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> String {
@@ -224,8 +237,11 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> 
         1 => "seed 1".to_owned(),
         last => format!("seeds 1 to {last}"),
     };
-    let unfinished =
-        if runs_left == 0 { String::new() } else { format!(". The results are incomplete (runs left: {runs_left})") };
+    let unfinished = if runs_left == 0 {
+        String::new()
+    } else {
+        format!(". The results are incomplete (runs left: {runs_left})")
+    };
     format!(
         "tested with scenarios version {} on a simulated cluster (--world serve), {seeds}{unfinished}",
         *cli::BUILD_VERSION

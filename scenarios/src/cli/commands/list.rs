@@ -39,7 +39,10 @@ pub(super) fn list_scenarios(options: &ListArgs) -> Result<(), CommandError> {
         println!("    {}", paint.dim(&scenario.cluster.to_string()));
         println!("    {}\n", paint.dim(&format!("steps: {}", steps.join(", "))));
     }
-    println!("to run a scenario: scenarios run {}", entries.first().map_or("NAME", |entry| &entry.name));
+    println!(
+        "to run a scenario: scenarios run {}",
+        entries.first().map_or("NAME", |entry| &entry.name)
+    );
     Ok(())
 }
 

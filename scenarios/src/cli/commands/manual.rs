@@ -19,7 +19,7 @@ pub(super) fn print_completion_script(shell: Shell) -> Verdict {
 pub(super) fn write_man_pages(folder: &Path) -> Result<Verdict, CommandError> {
     let written =
         fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
-    written
-        .map(|()| Verdict::Pass)
-        .map_err(|error| bad_input(format!("failed to write the man pages to {}: {error}", folder.display())))
+    written.map(|()| Verdict::Pass).map_err(|error| {
+        bad_input(format!("failed to write the man pages to {}: {error}", folder.display()))
+    })
 }

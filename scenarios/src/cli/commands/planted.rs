@@ -173,7 +173,11 @@ impl BugSearch {
         }
     }
 
-    fn try_detect_bug(&mut self, bug: &'static PlantedBug, scenario_id: u64) -> Option<BugDetection> {
+    fn try_detect_bug(
+        &mut self,
+        bug: &'static PlantedBug,
+        scenario_id: u64,
+    ) -> Option<BugDetection> {
         let (scenario, seed) = (self.scenario_for_run(scenario_id), seed_for_run(scenario_id));
         let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());

@@ -117,8 +117,10 @@ fn faults_at_intervals(
     let read = matching::parse_statement(&line, sentence::FileSection::Step);
     let Ok(sentence::Statement::Do(Action::Strike(ScheduledFault { fault, trigger }))) = read
     else {
-        return Err(bad_input(format!("`{fault_text}` is not a fault. To list the valid faults, \
-            run `scenarios language`")));
+        return Err(bad_input(format!(
+            "`{fault_text}` is not a fault. To list the valid faults, \
+            run `scenarios language`"
+        )));
     };
     if trigger != FaultTrigger::Now {
         return Err(bad_input(format!(

@@ -13,8 +13,11 @@ pub fn summarize_run(run: &ScoredRun) -> String {
         (None, true) => "does not reach the desired state".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
-            format!("reaches the desired state in {} s, \
-                but one of the scenario's faults was never injected", run.took_ms / 1000)
+            format!(
+                "reaches the desired state in {} s, \
+                but one of the scenario's faults was never injected",
+                run.took_ms / 1000
+            )
         }
     };
     let failed = run.wrong.keys().filter(|it| **it != CheckCategory::GetsThere);
@@ -41,8 +44,11 @@ pub fn render_text(cards: &[ScoreCard], setup_description: &str) -> String {
             text += &line("reproduce:", &run.reproduce);
         }
         for (scenario, sentence) in &card.not_offered {
-            text += &format!("{}: skipped scenario {scenario}, because this operator does not \
-                support `{sentence}`\n", card.operator);
+            text += &format!(
+                "{}: skipped scenario {scenario}, because this operator does not \
+                support `{sentence}`\n",
+                card.operator
+            );
         }
     }
     for card in cards {

@@ -11,7 +11,11 @@ use crate::{
 };
 
 #[must_use]
-pub fn render_markdown(reports: &[Report], fuzz_failures: &[FuzzFailure], fuzz_run_count: u64) -> String {
+pub fn render_markdown(
+    reports: &[Report],
+    fuzz_failures: &[FuzzFailure],
+    fuzz_run_count: u64,
+) -> String {
     let suite = SuiteResult::from_reports(reports);
     let (count, of, new) = (suite.failed.len(), suite.runs, fuzz_failures.len());
     let mut page = format!(

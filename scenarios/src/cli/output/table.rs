@@ -69,7 +69,13 @@ fn row_cells(
 ) -> [String; 5] {
     let kubernetes = format_call_counts(calls.map(|calls| &calls.kubernetes));
     let etcd = format_call_counts(calls.map(|calls| &calls.etcd));
-    [title.to_owned(), super::format_elapsed(scenario_time), format_short_duration(wall_time), kubernetes, etcd]
+    [
+        title.to_owned(),
+        super::format_elapsed(scenario_time),
+        format_short_duration(wall_time),
+        kubernetes,
+        etcd,
+    ]
 }
 
 fn add_call_counts(mut sum: CallCounts, more: &CallCounts) -> CallCounts {

@@ -184,7 +184,8 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
         push_heal_all_faults(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
-        let recovery = Step { title: "recover quorum using a lagging member".to_owned(), instructions };
+        let recovery =
+            Step { title: "recover quorum using a lagging member".to_owned(), instructions };
         vec![recovery, self.point_in_time_recovery_step(), self.final_step()]
     }
 

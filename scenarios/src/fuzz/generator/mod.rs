@@ -306,7 +306,9 @@ impl ScenarioGenerator {
     }
 }
 
-fn expect_eventually(expectation_with_timeout: impl FnOnce(Span) -> Expectation) -> Option<Instruction> {
+fn expect_eventually(
+    expectation_with_timeout: impl FnOnce(Span) -> Expectation,
+) -> Option<Instruction> {
     Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation_with_timeout).map(Instruction::Expect)
 }
 

@@ -87,7 +87,11 @@ impl FaultGenerator {
             let (_, situation) = *AwaitedClusterState::ALL.choose(&mut self.random)?;
             FaultTrigger::When(situation)
         } else {
-            FaultTrigger::In(draw_log_uniform(&mut self.random, Duration::from_millis(1), max_delay)?)
+            FaultTrigger::In(draw_log_uniform(
+                &mut self.random,
+                Duration::from_millis(1),
+                max_delay,
+            )?)
         };
         Some(ScheduledFault { trigger, fault })
     }

@@ -128,7 +128,9 @@ impl<'a> PassabilityChecker<'a> {
             Oracle::EditHasEffect(patch) => {
                 let before = self.spec.clone();
                 self.apply_patch(patch)?;
-                (self.spec != before).then_some(()).ok_or("the scenario expects an effect from a patch that changes nothing")
+                (self.spec != before)
+                    .then_some(())
+                    .ok_or("the scenario expects an effect from a patch that changes nothing")
             }
             _ => Ok(()),
         }

@@ -109,7 +109,8 @@ impl UnscriptedGenerator {
             Fault | LoseData | Damage | Recreate => true,
         });
         let count = self.random.random_range(1..=2);
-        let chosen = choose_weighted_subset(&mut self.random, candidates, count, |(_, odds, _)| *odds);
+        let chosen =
+            choose_weighted_subset(&mut self.random, candidates, count, |(_, odds, _)| *odds);
         let weighted = chosen.into_iter().map(|(operation, ..)| (operation, 2));
         weighted.chain([(Edit, 3)]).collect()
     }
@@ -173,7 +174,8 @@ impl UnscriptedGenerator {
         if self.annotations.contains(key) && self.random.random_bool(0.6) {
             return self.remove_annotation(key);
         }
-        let value = entry.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&entry.needs));
+        let value =
+            entry.valid.choose(&mut self.random).filter(|_| self.spec_has_paths(&entry.needs));
         let Some(value) = value else { return false };
         let mut values = vec![SlotValue::Text(key.to_owned()), SlotValue::Quoted(value.clone())];
         if entry.pod {

@@ -184,7 +184,8 @@ impl RecoveryRequests {
             if request.done_at.is_some() || !request.appears_rejected(observation) {
                 request.looks_rejected_since = None;
             } else if observation.at
-                >= *request.looks_rejected_since.get_or_insert(observation.at) + REJECTION_GRACE_PERIOD
+                >= *request.looks_rejected_since.get_or_insert(observation.at)
+                    + REJECTION_GRACE_PERIOD
             {
                 request.rejected_at = request.rejected_at.or(request.looks_rejected_since);
             }

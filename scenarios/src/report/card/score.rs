@@ -79,7 +79,9 @@ impl ScoreCard {
             self.runs.iter().filter(|it| it.not_judged.is_none() || !it.wrong.is_empty()).count();
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
-            unread => format!(". In {unread} of the runs, the data could not be read back to check for loss"),
+            unread => format!(
+                ". In {unread} of the runs, the data could not be read back to check for loss"
+            ),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
         let longest = |of: fn(&ScoredRun) -> u64| {
@@ -89,8 +91,10 @@ impl ScoreCard {
             (longest(|it| it.longest_stall_ms), longest(|it| it.remarks.overstated_ms));
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!(". Longest gap between acknowledged writes: {gap}");
-        let overcount = format!(". Longest time that the ready member count was too high: \
-         {false_for:.1} s");
+        let overcount = format!(
+            ". Longest time that the ready member count was too high: \
+         {false_for:.1} s"
+        );
         let bad_manners = "the operator left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
             (aspect.name(), format!("{what} in {} of {runs} runs{more}", wrong(aspect)))
@@ -106,7 +110,10 @@ impl ScoreCard {
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
             line(CheckCategory::Status, "inaccurate for too long", &overcount),
             line(CheckCategory::Manners, bad_manners, ""),
-            ("not offered", format!("{skipped} of the scenarios need features that the operator lacks")),
+            (
+                "not offered",
+                format!("{skipped} of the scenarios need features that the operator lacks"),
+            ),
             ("inconclusive", format!("{inconclusive} of the runs")),
             ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
         ]

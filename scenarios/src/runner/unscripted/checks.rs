@@ -280,8 +280,12 @@ impl ScenarioRun<'_> {
     }
 
     /// Reads everything that a spec edit can change. A larger `storage.size` may change nothing but the PVCs.
-    async fn read_applied_settings(&mut self, cluster: &Value) -> Result<(BTreeSet<String>, FlattenedObjects), RunFailure> {
-        let sizes = self.with_api_retries(async |user, it| user.read_pvc_sizes(&it.name).await).await?;
+    async fn read_applied_settings(
+        &mut self,
+        cluster: &Value,
+    ) -> Result<(BTreeSet<String>, FlattenedObjects), RunFailure> {
+        let sizes =
+            self.with_api_retries(async |user, it| user.read_pvc_sizes(&it.name).await).await?;
         Ok((sizes, self.read_owned_objects(cluster).await?))
     }
 
@@ -366,7 +370,8 @@ fn skips_a_minor_release(object: &Value) -> bool {
 fn is_blocked_by_missing_store(cluster: &Value) -> bool {
     cluster["spec"]["backup"]["store"].is_object()
         && !INPUT_TABLE.has_reachable_store(&cluster["spec"])
-        && spec_and_status_minor_versions(cluster).is_some_and(|(wanted, running)| wanted != running)
+        && spec_and_status_minor_versions(cluster)
+            .is_some_and(|(wanted, running)| wanted != running)
 }
 
 /// Reports an expectation as still unmet because the operator is stuck.

@@ -31,7 +31,9 @@ impl ScenarioRun<'_> {
                 Some((QuorumRecovery, self.max_voter_revision()))
             }
             RECOVER_QUORUM_ANNOTATION => Some((QuorumRecovery, self.min_revision_after_recovery())),
-            RESTORE_ANNOTATION if is_recommended => Some((Restore, self.min_revision_after_recovery())),
+            RESTORE_ANNOTATION if is_recommended => {
+                Some((Restore, self.min_revision_after_recovery()))
+            }
             RESTORE_ANNOTATION => Some((Restore, self.min_revision_after_restore(value).await?)),
             USE_VOLUMES_ANNOTATION if is_recommended => {
                 Some((ReuseVolumes, self.min_revision_on_reused_volumes(value)))
@@ -62,7 +64,8 @@ impl ScenarioRun<'_> {
     ) {
         self.stop_traffic().await;
         self.allowed_cluster_id_changes += u32::from(kind == Restore);
-        let request = RecoveryRequest::new(kind, request_text, min_revision, self.oracles.lineage.clone());
+        let request =
+            RecoveryRequest::new(kind, request_text, min_revision, self.oracles.lineage.clone());
         self.oracles.requests.add(request);
     }
 

@@ -246,7 +246,8 @@ fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
 }
 
 fn parse_etcd_user_access(values: &[SlotValue], has_access: bool) -> Option<Expectation> {
-    only_duration_argument(values).map(|within| Expectation::Tenant { admitted: has_access, within })
+    only_duration_argument(values)
+        .map(|within| Expectation::Tenant { admitted: has_access, within })
 }
 
 fn build_mentions_expectation(

@@ -34,7 +34,10 @@ fn sentence_for_fault(definition: &'static FaultDefinition) -> Sentence {
     Sentence::new(definition.words, &[FileSection::Step], definition.cause, make)
 }
 
-pub(super) fn immediate_fault_statement(template: Fault, values: &[SlotValue]) -> Option<Statement> {
+pub(super) fn immediate_fault_statement(
+    template: Fault,
+    values: &[SlotValue],
+) -> Option<Statement> {
     fault_with_arguments(template, values).map(|fault| fault_statement(FaultTrigger::Now, fault))
 }
 

@@ -168,7 +168,11 @@ fn parse_number_setting(
     values: &[SlotValue],
     to_setting: fn(u32) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    if let [Number(number)] = values { Some(Statement::Environment(to_setting(*number))) } else { None }
+    if let [Number(number)] = values {
+        Some(Statement::Environment(to_setting(*number)))
+    } else {
+        None
+    }
 }
 
 fn parse_duration_setting(

@@ -68,7 +68,10 @@ pub(super) fn sentences() -> impl Iterator<Item = &'static Sentence> {
     SENTENCES.iter().chain(USER_ACTION_SENTENCES.iter())
 }
 
-fn user_action_sentence(definition: &'static actions::ActionDefinition, pattern: &'static str) -> Sentence {
+fn user_action_sentence(
+    definition: &'static actions::ActionDefinition,
+    pattern: &'static str,
+) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
     let places: &[FileSection] = if definition.words == CREATE_USER_OBJECT.words {
         &[FileSection::Heading, FileSection::Step]

@@ -102,8 +102,10 @@ impl RunNamespace {
             Ok(Err(error)) => format_error_chain(&error),
             Err(_) => format!("deletion did not finish within {} s", CLEANUP_TIMEOUT.as_secs()),
         };
-        Err(format!("failed to clean up after the scenario: {why}. To finish by hand, run \
-            `{by_hand}`"))
+        Err(format!(
+            "failed to clean up after the scenario: {why}. To finish by hand, run \
+            `{by_hand}`"
+        ))
     }
 
     async fn delete_run_objects(

@@ -184,8 +184,12 @@ impl World for KubeWorld {
 
     fn wire(&self) -> Result<&Arc<OperatorInterceptor>, WorldOperationError> {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
-        interceptor.ok_or_else(|| unsupported_error(". The test must intercept the operator's \
-             requests to do so. Pass --operator in-process"))
+        interceptor.ok_or_else(|| {
+            unsupported_error(
+                ". The test must intercept the operator's \
+             requests to do so. Pass --operator in-process",
+            )
+        })
     }
 
     async fn kill_operator(&self) -> WorldResult {
@@ -239,8 +243,10 @@ impl World for KubeWorld {
         let own = addresses.iter().find(|(uid, _)| *uid == fault.victim.uid);
         let own = own.map(|(_, address)| *address).ok_or_else(|| {
             let pod = &fault.victim.pod;
-            WorldOperationError::Etcd(format!("cannot partition pod {pod}, because the pod has no \
-                 IP address"))
+            WorldOperationError::Etcd(format!(
+                "cannot partition pod {pod}, because the pod has no \
+                 IP address"
+            ))
         })?;
         self.register_undo_command(fault, HostCommand::Heal, self.cluster_wide_command_env())?;
         for other in self.ips_to_block_for_partition(own) {

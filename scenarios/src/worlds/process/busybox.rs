@@ -74,8 +74,10 @@ impl Busybox {
 
 fn host_path_rejecting_dotdot(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
-        return Err(io::Error::other(format!("not modelled: the simulator does not support `..` in \
-             the container path {path}")));
+        return Err(io::Error::other(format!(
+            "not modelled: the simulator does not support `..` in \
+             the container path {path}"
+        )));
     }
     Ok(path_under_container_root(root, path))
 }

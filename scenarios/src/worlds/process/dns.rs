@@ -59,7 +59,9 @@ fn serve_queries(socket: &UdpSocket, resolver: &Mutex<Option<Arc<dyn Resolve>>>)
         // Ignore per-datagram errors, such as ECONNREFUSED from a client that has exited.
         let Ok((length, client)) = socket.recv_from(&mut packet) else { continue };
         let current = resolver.lock().clone();
-        if let Some(reply) = current.and_then(|resolver| build_response(&packet[..length], &*resolver)) {
+        if let Some(reply) =
+            current.and_then(|resolver| build_response(&packet[..length], &*resolver))
+        {
             let _ = socket.send_to(&reply, client);
         }
     }

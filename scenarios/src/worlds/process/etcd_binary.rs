@@ -67,14 +67,18 @@ impl EtcdBinary {
         if let Some(path) = etcd_bin_env.filter(|value| !value.is_empty()).map(Path::new) {
             return Self::from_path(path, ETCD_BIN_ENV);
         }
-        let mut paths = search_path.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
+        let mut paths =
+            search_path.into_iter().flat_map(env::split_paths).map(|dir| dir.join("etcd"));
         let path = paths.find(|path| is_executable(path)).ok_or(FindEtcdError::NotFound)?;
         Self::from_path(&path, "PATH")
     }
 
     fn from_path(path: &Path, path_source: &'static str) -> Result<Self, FindEtcdError> {
-        let not_etcd =
-            |reason: String| FindEtcdError::NotEtcd { path: path.to_owned(), named_by: path_source, reason };
+        let not_etcd = |reason: String| FindEtcdError::NotEtcd {
+            path: path.to_owned(),
+            named_by: path_source,
+            reason,
+        };
         let found = fs::canonicalize(path).map_err(|error| not_etcd(error.to_string()))?;
         let text = run_version_command(&found).map_err(|error| not_etcd(error.to_string()))?;
         let version = parse_version_output(&text)

@@ -17,7 +17,10 @@ pub(super) fn required_library_dirs(program: &Path) -> io::Result<Vec<&'static s
 /// Whether a 64-bit little-endian ELF file has a `ELF_PT_INTERP` header. Fails for scripts and other formats.
 fn is_dynamically_linked(program: &File) -> io::Result<bool> {
     if read_bytes_at::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the executable is not a 64-bit ELF binary"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the executable is not a 64-bit ELF binary",
+        ));
     }
     let table = u64::from_le_bytes(read_bytes_at(program, 32)?);
     let size = u16::from_le_bytes(read_bytes_at(program, 54)?);

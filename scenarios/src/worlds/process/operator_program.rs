@@ -239,8 +239,10 @@ impl ExternalOperator for OperatorProgram {
         let mut commands = self.supervisor.commands.clone();
         if another_build {
             let missing = || {
-                unsupported_error(". This fault needs a second build of the operator. Pass the \
-                     command that starts that build with --beside COMMAND")
+                unsupported_error(
+                    ". This fault needs a second build of the operator. Pass the \
+                     command that starts that build with --beside COMMAND",
+                )
             };
             commands.operator = commands.another_build.take().ok_or_else(missing)?;
         }

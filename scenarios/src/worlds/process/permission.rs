@@ -21,7 +21,9 @@ pub enum SandboxError {
     )]
     TooLate,
     /// The command could not be re-executed inside the namespaces.
-    #[error("failed to re-execute this command in the test sandbox (private Linux namespaces): {source}")]
+    #[error(
+        "failed to re-execute this command in the test sandbox (private Linux namespaces): {source}"
+    )]
     Start { source: io::Error },
     /// The parent process that supervises the sandbox has already exited, so nothing would clean up after the run.
     #[error("failed to set up the test sandbox: the parent process exited during startup")]
@@ -63,8 +65,11 @@ fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
         if read_sysctl(&path).is_some_and(|value| value.trim() == blocking) {
             found = true;
             // Writing to a `String` cannot fail.
-            let _ = write!(text, "\n  The sysctl {name} is {blocking}. To change it, run: sudo \
-                 sysctl -w {name}={allowing}");
+            let _ = write!(
+                text,
+                "\n  The sysctl {name} is {blocking}. To change it, run: sudo \
+                 sysctl -w {name}={allowing}"
+            );
         }
     }
     if found {

@@ -100,7 +100,9 @@ impl AuthChange {
             AuthOp::RoleAdd(add) => format!("add role {}", add.name),
             AuthOp::RoleDelete(delete) => format!("delete role {}", delete.role),
             AuthOp::RoleGrant(grant) => format!("grant a permission to role `{}`", grant.name),
-            AuthOp::RoleRevoke(revoke) => format!("revoke a permission from role `{}`", revoke.role),
+            AuthOp::RoleRevoke(revoke) => {
+                format!("revoke a permission from role `{}`", revoke.role)
+            }
             AuthOp::UserPassword(_) | AuthOp::Login(_) => return None,
         })
     }
@@ -194,11 +196,22 @@ impl AuthStore {
         self.check_permission(caller, key, range_end, PERMISSION_READ)
     }
 
-    pub(super) fn check_write(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8]) -> AuthResult {
+    pub(super) fn check_write(
+        &self,
+        caller: &AuthInfo,
+        key: &[u8],
+        range_end: &[u8],
+    ) -> AuthResult {
         self.check_permission(caller, key, range_end, PERMISSION_WRITE)
     }
 
-    fn check_permission(&self, caller: &AuthInfo, key: &[u8], range_end: &[u8], permission_type: i32) -> AuthResult {
+    fn check_permission(
+        &self,
+        caller: &AuthInfo,
+        key: &[u8],
+        range_end: &[u8],
+        permission_type: i32,
+    ) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -214,7 +227,8 @@ impl AuthStore {
         }
         let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
         let permissions = roles.flat_map(|role| &role.permissions);
-        let permissions = permissions.filter(|it| it.kind == permission_type || it.kind > PERMISSION_WRITE);
+        let permissions =
+            permissions.filter(|it| it.kind == permission_type || it.kind > PERMISSION_WRITE);
         covers_range(permissions, key, range_end).then_some(()).ok_or(AuthFailure::Denied)
     }
 

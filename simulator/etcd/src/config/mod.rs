@@ -314,8 +314,8 @@ impl FlagValues {
             let revisions = kept.parse().ok().filter(|revisions| *revisions > 0);
             return revisions.map(AutoCompaction::Revision);
         }
-        let period =
-            retention::parse_retention_period(&kept).filter(|period| has_compaction_mode && !period.is_zero());
+        let period = retention::parse_retention_period(&kept)
+            .filter(|period| has_compaction_mode && !period.is_zero());
         period.map(AutoCompaction::Periodic)
     }
 

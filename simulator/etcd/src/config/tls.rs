@@ -72,7 +72,8 @@ pub(super) fn tls_section_to_flags(
         !matches!(value, Value::Null | Value::Bool(false)) && value.as_str() != Some("")
     };
     if let Some((name, _)) = unknown.into_iter().find(|(_, value)| is_set(value)) {
-        let problem = format!("not modelled: the option `{name}` under {client_or_peer}-transport-security");
+        let problem =
+            format!("not modelled: the option `{name}` under {client_or_peer}-transport-security");
         return Err(ConfigError::from_invalid_flags(problem));
     }
     let prefix = if client_or_peer == "peer" { "peer-" } else { "" };

@@ -176,7 +176,8 @@ impl Member {
     /// Whether Raft should receive the tick scheduled for `tick_time`. Raft's clock is paused while the simulator skips
     /// heartbeats to save CPU time. Otherwise, followers would miss the heartbeats and start an election.
     pub(super) fn should_tick_raft(&self, tick_time: Duration) -> bool {
-        (tick_time > self.ticks.grace_until || self.is_leader()) && !self.can_skip_heartbeats(tick_time)
+        (tick_time > self.ticks.grace_until || self.is_leader())
+            && !self.can_skip_heartbeats(tick_time)
     }
 
     /// Predicts whether a linearizable read would get its read index without delay. On the leader, this needs

@@ -121,7 +121,12 @@ async fn run_stream_once(
 ///
 /// Normally `peer` dials this member to receive the messages. That can fail, for example if `peer` has a stale address.
 /// etcd calls the fallback the "pipeline".
-async fn run_outbound_pipeline(server: &Arc<Server>, peer: u64, url: &Url, dialled_by_peer: &Notify) {
+async fn run_outbound_pipeline(
+    server: &Arc<Server>,
+    peer: u64,
+    url: &Url,
+    dialled_by_peer: &Notify,
+) {
     if !server.peers().has_outgoing_stream(peer)
         && timeout(WAIT_FOR_PEER_DIAL_TIMEOUT, dialled_by_peer.notified()).await.is_err()
     {

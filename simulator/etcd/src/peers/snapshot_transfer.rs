@@ -50,11 +50,16 @@ async fn run_snapshot_transfer(server: Arc<Server>, message: Message, size: u64)
     process.trace(format_args!("starts sending a {mebibytes} MiB snapshot to peer {peer:x}"));
     match send_snapshot(&server, &message, size).await {
         Ok(()) => {
-            process.trace(format_args!("finished sending a {mebibytes} MiB snapshot to peer {peer:x}"));
+            process.trace(format_args!(
+                "finished sending a {mebibytes} MiB snapshot to peer {peer:x}"
+            ));
             server.with_member_mut(|member, now| member.report_snapshot_sent(peer, now));
         }
         Err(error) => {
-            process.trace(format_args!("failed to send a snapshot to peer {peer:x}: {}", error.kind()));
+            process.trace(format_args!(
+                "failed to send a snapshot to peer {peer:x}: {}",
+                error.kind()
+            ));
             server.with_member_mut(|member, _| member.report_unreachable(peer, true));
         }
     }

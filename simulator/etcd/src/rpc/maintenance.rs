@@ -154,7 +154,9 @@ impl PbMaintenanceService for GrpcApi {
             (version, state.downgrade.is_some(), member.quirks().tells_storage)
         });
         if !is_supported {
-            return Err(Failure::NotModelled("the Downgrade RPC on etcd versions older than 3.6").into());
+            return Err(
+                Failure::NotModelled("the Downgrade RPC on etcd versions older than 3.6").into()
+            );
         }
         let current: Version = cluster.parse().map_err(|_| wrong_response_type_error())?;
         let op = if request.action == DOWNGRADE_CANCEL {

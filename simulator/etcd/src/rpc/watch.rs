@@ -155,7 +155,12 @@ impl WatchSession {
     }
 
     /// Validates a request to create a watch. Returns etcd's error text if the request is invalid, or else `None`.
-    fn invalid_watch_reason(&self, watch_id: i64, key_range: &KeyRange, start_revision: i64) -> Option<String> {
+    fn invalid_watch_reason(
+        &self,
+        watch_id: i64,
+        key_range: &KeyRange,
+        start_revision: i64,
+    ) -> Option<String> {
         if watch_id != 0 && self.watchers.contains_key(&watch_id) {
             return Some("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
         }
@@ -232,8 +237,11 @@ impl WatchSession {
         });
         if watcher.next_revision < compacted {
             self.watchers.remove(&watch_id);
-            let response =
-                PbWatchResponse { canceled: true, compact_revision: compacted, ..new_response(watch_id) };
+            let response = PbWatchResponse {
+                canceled: true,
+                compact_revision: compacted,
+                ..new_response(watch_id)
+            };
             return self.send_response(response).await;
         }
         watcher.next_revision = watcher.next_revision.max(now + 1);

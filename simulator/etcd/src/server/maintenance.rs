@@ -84,7 +84,8 @@ impl Server {
         let mut last = 0;
         loop {
             sleep(REVISION_COMPACTION_INTERVAL).await;
-            let revision = self.with_member(|member| member.state().store.revision()) - retained_revisions;
+            let revision =
+                self.with_member(|member| member.state().store.revision()) - retained_revisions;
             let is_due = revision > 0 && revision != last && self.with_member(Member::is_leader);
             if is_due && self.replicate_compaction(revision).await {
                 last = revision;

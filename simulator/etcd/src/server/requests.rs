@@ -193,7 +193,8 @@ impl Server {
         loop {
             let leader = self.wait_for_leader(deadline).await?;
             let response = timeout_at(deadline, self.peers.send_request(leader, operation)).await;
-            if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(parse_response) {
+            if let Some(result) = response.map_err(|_| Failure::TimedOut)?.and_then(parse_response)
+            {
                 return result;
             }
             let pause = timeout_at(deadline, sleep(FORWARD_RETRY_DELAY));

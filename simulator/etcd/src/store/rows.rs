@@ -31,7 +31,11 @@ impl Store {
         if self.is_damaged {
             value.extend_from_slice(&CORRUPTION_MARKER);
         }
-        let key = Revision { main: position.revision, sub: position.position, is_deletion: version.deleted };
+        let key = Revision {
+            main: position.revision,
+            sub: position.position,
+            is_deletion: version.deleted,
+        };
         Row { key: key.to_bytes(), value: value.into() }
     }
 

@@ -186,7 +186,8 @@ impl WriteTxn<'_> {
         request: &PbTxnRequest,
         choices: &mut TxnBranchChoices,
     ) -> Result<PbTxnResponse, Failure> {
-        let succeeded = choices.pop_front().expect("a branch was chosen for every transaction that runs");
+        let succeeded =
+            choices.pop_front().expect("a branch was chosen for every transaction that runs");
         let branch = if succeeded { &request.success } else { &request.failure };
         let responses = branch.iter().map(|op| self.execute_op(op, choices));
         Ok(PbTxnResponse {

@@ -53,10 +53,15 @@ impl ApiServer {
         let definition = self.store.get(&DEFINITIONS.id, "", &resource.id)?;
         let established = definition.condition("Established")?["lastTransitionTime"].as_str()?;
         let established: Timestamp = established.parse().ok()?;
-        (request_time < established + NEW_CRD_CREATE_DELAY).then_some(request_time + NEW_CRD_CREATE_DELAY)
+        (request_time < established + NEW_CRD_CREATE_DELAY)
+            .then_some(request_time + NEW_CRD_CREATE_DELAY)
     }
 
-    pub(super) fn check_crd_not_terminating(&self, resource: &Resource, name: &str) -> ApiResult<()> {
+    pub(super) fn check_crd_not_terminating(
+        &self,
+        resource: &Resource,
+        name: &str,
+    ) -> ApiResult<()> {
         let definition = self.store.get(&DEFINITIONS.id, "", &resource.id);
         if definition.is_some_and(|definition| definition.condition_is_true("Terminating")) {
             let why = "create not allowed while custom resource definition is terminating";

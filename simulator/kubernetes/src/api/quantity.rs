@@ -33,7 +33,8 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
 /// possible.
 pub(super) fn canonicalize_quantity(text: &str, precision_nanos: i128) -> Option<String> {
     let exact = parse_quantity_as_nanos(text)?;
-    let amount = (exact + (precision_nanos - 1) * exact.signum()) / precision_nanos * precision_nanos;
+    let amount =
+        (exact + (precision_nanos - 1) * exact.signum()) / precision_nanos * precision_nanos;
     let suffix = unit_suffix(text);
     let with_exponent = suffix.len() > 1 && suffix.starts_with(['e', 'E']);
     Some(format_quantity(amount, BINARY_SUFFIXES.contains(&suffix), with_exponent))

@@ -124,7 +124,9 @@ impl ApiServer {
         namespace: &str,
         name: &str,
     ) -> ApiResult<&Arc<Value>> {
-        self.store.get(&resource.id, namespace, name).ok_or_else(|| ApiError::not_found(resource, name))
+        self.store
+            .get(&resource.id, namespace, name)
+            .ok_or_else(|| ApiError::not_found(resource, name))
     }
 
     /// Returns the objects of `resource` in `namespace` (all namespaces if `None`), ordered by namespace and name.

@@ -339,7 +339,10 @@ fn build_control_loops(
         entry(Box::new(VolumeProtectionController), timings.controller),
         entry(Box::new(EndpointsController), timings.endpoints),
         entry(Box::new(DisruptionController), timings.controller),
-        entry(Box::new(NodeLifecycleController::new(timings, down_node_heartbeats)), timings.controller),
+        entry(
+            Box::new(NodeLifecycleController::new(timings, down_node_heartbeats)),
+            timings.controller,
+        ),
         entry(Box::<GarbageCollector>::default(), timings.garbage),
         entry(Box::new(NamespaceController), timings.controller),
         entry(Box::new(ResourceQuotaController), timings.controller),
@@ -364,8 +367,12 @@ fn build_control_loops(
 }
 
 fn livelock_message(trace_entries: &[TraceEntry], now: Timestamp) -> String {
-    let last: Vec<String> =
-        trace_entries.iter().rev().take(6).map(|note| format!("{}: {}", note.who, note.what)).collect();
+    let last: Vec<String> = trace_entries
+        .iter()
+        .rev()
+        .take(6)
+        .map(|note| format!("{}: {}", note.who, note.what))
+        .collect();
     format!(
         "the simulated Kubernetes controllers are stuck in a loop at {now}. Their last actions, \
          newest first, were:\n  {}",

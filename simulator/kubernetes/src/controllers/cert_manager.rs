@@ -131,7 +131,8 @@ fn write_secret(
     secret: Option<&Value>,
     (key_pair, ca_certificate): &(PemKeyPair, String),
 ) -> ApiResult {
-    let data = json!({"tls.crt": key_pair.certificate, "tls.key": key_pair.key, "ca.crt": ca_certificate});
+    let data =
+        json!({"tls.crt": key_pair.certificate, "tls.key": key_pair.key, "ca.crt": ca_certificate});
     if let Some(secret) = secret {
         let mut secret = secret.clone();
         secret["stringData"] = data;
@@ -169,7 +170,8 @@ fn update_ready_condition(
         changed["status"]["observedGeneration"] = certificate["metadata"]["generation"].clone();
     }
     let previous_message = &certificate["status"]["conditions"][0]["message"];
-    if changed["status"]["conditions"][0]["message"] == *previous_message && signing_result.is_err() {
+    if changed["status"]["conditions"][0]["message"] == *previous_message && signing_result.is_err()
+    {
         return Ok(());
     }
     cluster.update_status(resource, changed).map(drop)

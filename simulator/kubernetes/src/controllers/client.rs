@@ -185,14 +185,25 @@ impl<'a> ControllerClient<'a> {
         message: &str,
     ) {
         let field = format!("spec.containers{{{container}}}");
-        self.recorder.record_for_field(self.api, self.now, pod, &field, (event_type, reason), message);
+        self.recorder.record_for_field(
+            self.api,
+            self.now,
+            pod,
+            &field,
+            (event_type, reason),
+            message,
+        );
     }
 
     pub fn trace(&mut self, message: impl Display) {
         self.notes.push(TraceEntry { who: self.who.clone(), what: message.to_string() });
     }
 
-    fn trace_result<T>(&mut self, description: &str, result: Result<T, ApiError>) -> Result<T, ApiError> {
+    fn trace_result<T>(
+        &mut self,
+        description: &str,
+        result: Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
         match &result {
             Ok(_) => self.trace(description),
             Err(error) => self.trace(format_args!("{description}: {error}")),

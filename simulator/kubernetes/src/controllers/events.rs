@@ -93,7 +93,8 @@ impl EventRecorder {
         if self.increment_event_count(api, now, involved_object, &key) {
             return;
         }
-        let event = self.build_event(now, involved_object, field_path, (event_type, reason), message);
+        let event =
+            self.build_event(now, involved_object, field_path, (event_type, reason), message);
         let name = event.name().to_owned();
         // Failures to write an Event are ignored, as in client-go.
         if api.create(now, &self.component, &EVENTS, event).is_ok() {

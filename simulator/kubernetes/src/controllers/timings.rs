@@ -17,7 +17,10 @@ pub struct DelayRange {
 impl DelayRange {
     #[must_use]
     pub const fn millis(min_millis: i64, max_millis: i64) -> Self {
-        Self { least: SignedDuration::from_millis(min_millis), most: SignedDuration::from_millis(max_millis) }
+        Self {
+            least: SignedDuration::from_millis(min_millis),
+            most: SignedDuration::from_millis(max_millis),
+        }
     }
 
     pub const NONE: Self = Self::millis(0, 0);

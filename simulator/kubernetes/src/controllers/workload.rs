@@ -27,7 +27,8 @@ pub(super) fn owners_to_reconcile(
 ) -> Vec<ObjectKey> {
     let object = &change.object;
     let states = [Some(object), change.previous.as_ref()].into_iter().flatten();
-    let controllers = states.filter_map(|it| it.controller()).filter(|it| it.kind == owner_resource.kind);
+    let controllers =
+        states.filter_map(|it| it.controller()).filter(|it| it.kind == owner_resource.kind);
     let mut keys: Vec<ObjectKey> =
         controllers.map(|owner| ObjectKey::new(object.namespace(), &owner.name)).collect();
     if object.controller_uid().is_none() && !change.deleted {
@@ -154,7 +155,10 @@ pub(super) fn delete_pod(cluster: &mut ControllerClient, owner: &Value, pod: &Va
 /// 1. unscheduled pods, then pending pods, then unready pods,
 /// 2. the lowest `tie_breaker` value,
 /// 3. the pod that became ready last, then the pod with the most restarts, then the newest pod.
-pub(super) fn sort_for_deletion<K: Ord>(pods_to_sort: &mut [Arc<Value>], tie_breaker: impl Fn(&Value) -> K) {
+pub(super) fn sort_for_deletion<K: Ord>(
+    pods_to_sort: &mut [Arc<Value>],
+    tie_breaker: impl Fn(&Value) -> K,
+) {
     pods_to_sort.sort_by_cached_key(|pod| {
         let phase = ["Unknown", "Running"].iter().position(|it| *it == pods::phase(pod));
         let progress = (pods::node_name(pod).is_some(), phase, pods::is_ready(pod));
@@ -186,8 +190,13 @@ pub(super) fn set_status_counts(object: &mut Value, counts: &[(&str, i64)]) {
 }
 
 /// Replaces the status condition of type `condition_type` with `condition`. Passing `None` removes the condition.
-pub(super) fn replace_condition(object: &mut Value, condition_type: &str, condition: Option<Value>) {
-    let others = object.items("/status/conditions").iter().filter(|it| it["type"] != condition_type);
+pub(super) fn replace_condition(
+    object: &mut Value,
+    condition_type: &str,
+    condition: Option<Value>,
+) {
+    let others =
+        object.items("/status/conditions").iter().filter(|it| it["type"] != condition_type);
     let conditions: Vec<Value> = others.cloned().chain(condition).collect();
     let status = ensure_object_at(object, &["status"]);
     if conditions.is_empty() {

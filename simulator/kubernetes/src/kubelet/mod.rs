@@ -256,13 +256,20 @@ impl Kubelets {
             let location = PodLocation { node: node.to_owned(), pod_uid };
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
-                self.with_pod_worker(api, runtime, trace_entries, now, &location, |worker, context| {
-                    worker.abandon_probe_attempts();
-                    if rebooted {
-                        worker.handle_reboot(context);
-                    }
-                    worker.relist_at = Some(now);
-                });
+                self.with_pod_worker(
+                    api,
+                    runtime,
+                    trace_entries,
+                    now,
+                    &location,
+                    |worker, context| {
+                        worker.abandon_probe_attempts();
+                        if rebooted {
+                            worker.handle_reboot(context);
+                        }
+                        worker.relist_at = Some(now);
+                    },
+                );
             }
         }
         if power.is_kubelet_running() {
@@ -378,7 +385,11 @@ fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }
 
-fn last_heartbeat(now: Timestamp, timer_offset: SignedDuration, period: SignedDuration) -> Timestamp {
+fn last_heartbeat(
+    now: Timestamp,
+    timer_offset: SignedDuration,
+    period: SignedDuration,
+) -> Timestamp {
     let period = period.as_nanos().max(1);
     let since = (now.as_nanosecond() - timer_offset.as_nanos()).rem_euclid(period);
     now - SignedDuration::from_nanos(i64::try_from(since).unwrap_or(0))

@@ -88,7 +88,12 @@ impl PodWorker {
         }
     }
 
-    fn restart_with_backoff(&mut self, index: usize, failed_at: Timestamp, context: &mut PodContext) {
+    fn restart_with_backoff(
+        &mut self,
+        index: usize,
+        failed_at: Timestamp,
+        context: &mut PodContext,
+    ) {
         let now = context.now();
         let (namespace, name, uid) = (self.pod.namespace(), self.pod.name(), self.pod.uid());
         let full = format!("{name}_{namespace}({uid})");
@@ -341,7 +346,8 @@ impl PodWorker {
             Some("Never") => "",
             _ => ", will be restarted",
         };
-        let grace = probe_grace_seconds.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
+        let grace =
+            probe_grace_seconds.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
         let container = &mut self.containers[index];
         let probe = probe_kind.event_name().to_lowercase();
         let message = format!("Container {} failed {probe} probe{again}", container.name);

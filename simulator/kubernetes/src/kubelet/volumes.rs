@@ -103,7 +103,9 @@ pub(super) fn container_mounts_with_env(
             (_, Volume::Persistent { .. }) => {
                 return Err("subPath must not contain '..'".to_owned());
             }
-            (_, Volume::Scratch) => return Err("not modelled: subPath on an emptyDir volume".to_owned()),
+            (_, Volume::Scratch) => {
+                return Err("not modelled: subPath on an emptyDir volume".to_owned());
+            }
         }
     }
     Ok(mounts)
@@ -220,7 +222,8 @@ fn projected_volume(
             _ => {
                 return Err(MountFailureCause::NotModelled(
                     "a projected volume source other than configMap, secret, downwardAPI or \
-                     serviceAccountToken".to_owned(),
+                     serviceAccountToken"
+                        .to_owned(),
                 ));
             }
         }

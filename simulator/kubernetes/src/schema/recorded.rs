@@ -104,7 +104,8 @@ fn replay_recorded_scenario(scenario: &Value) {
     let api_version = scenario["apiVersion"].as_str().unwrap();
     let mut before: Option<Value> = None;
     for (i, step) in scenario["steps"].as_array().unwrap().iter().enumerate() {
-        let step_label = format!("{} step {i}: {} by {}", scenario["name"], step["op"], step["manager"]);
+        let step_label =
+            format!("{} step {i}: {} by {}", scenario["name"], step["op"], step["manager"]);
         let expected = step.get("result");
         // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
@@ -203,7 +204,12 @@ fn drop_admission_fields(object: &mut Value) {
     parent.retain(|name, _| !added.contains(&name.as_str()));
 }
 
-fn assert_patch_result(before: Option<&Value>, step: &Value, schema: &TypeSchema, step_label: &str) {
+fn assert_patch_result(
+    before: Option<&Value>,
+    step: &Value,
+    schema: &TypeSchema,
+    step_label: &str,
+) {
     let (Some(before), Some(patch)) = (before, step.get("body")) else { return };
     let result = match step["op"].as_str().unwrap() {
         "merge" => Ok(merge_patch(before, patch)),

@@ -116,7 +116,7 @@ fn a_duplicate_with_a_generated_name_is_caught() {
     });
     let expected = "\
 the check failed when the controller was restarted after write 1 (create pods in default): \
-the cluster settled in a different state \
+the restart led to a different cluster state \
 (- without the restart, + with it):
 after the setup:
   Pod default/child-*****

@@ -85,7 +85,11 @@ pub struct LeakedTasks {
 
 impl fmt::Display for LeakedTasks {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "task leak: {} tasks were still alive after host {} was killed", self.tasks, self.host)
+        write!(
+            formatter,
+            "task leak: {} tasks were still alive after host {} was killed",
+            self.tasks, self.host
+        )
     }
 }
 

@@ -77,7 +77,11 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
         }
     };
     let all: Vec<String> = spec.permissions.iter().map(one).collect();
-    if all.is_empty() { "this user has no permissions".to_owned() } else { format!("this user may {}", all.join(", ")) }
+    if all.is_empty() {
+        "this user has no permissions".to_owned()
+    } else {
+        format!("this user may {}", all.join(", "))
+    }
 }
 
 /// Returns warnings for the EtcdUser's status. `version` is the etcd version that a member runs, if known.
@@ -134,7 +138,11 @@ pub fn plan_auth_changes(
     if !current.enabled && !desired.is_empty() {
         let everything = || [(KeyRange::from_prefix(""), Access::ReadWrite)].into();
         let had = current.roles.get(SHARED_CLIENT_USER_NAME).filter(|had| !had.is_empty());
-        next.ensure_user(SHARED_CLIENT_USER_NAME, &had.cloned().unwrap_or_else(everything), current);
+        next.ensure_user(
+            SHARED_CLIENT_USER_NAME,
+            &had.cloned().unwrap_or_else(everything),
+            current,
+        );
         // A manually created shared user is deliberate, so it is not reported as a conflict.
         next.taken.clear();
     }

@@ -51,8 +51,10 @@ fn describe_exit(exit: &ContainerStateTerminated) -> String {
     let known = ExitCause::from_message(log).map(|it| it.to_string());
     known.or_else(|| log.lines().find_map(parse_fatal_log_message)).unwrap_or_else(|| {
         let code = exit.exit_code;
-        format!("etcd exited with code {code}. See the log of the container {ETCD_CONTAINER} in \
-            the restore pod")
+        format!(
+            "etcd exited with code {code}. See the log of the container {ETCD_CONTAINER} in \
+            the restore pod"
+        )
     })
 }
 
@@ -97,7 +99,10 @@ mod tests {
             "go.etcd.io/etcd/server/v3/etcdserver.v2ToV3Request(_, _)\n\tapply_v2.go:31 +0x252";
         let no_wal = r#"{"level":"fatal","msg":"failed to open WAL","error":"EOF"}"#;
         for (log, cause) in [
-            (downgrade, "a later minor release of etcd than this member. To fix this, set spec.version"),
+            (
+                downgrade,
+                "a later minor release of etcd than this member. To fix this, set spec.version",
+            ),
             (v2, "v2 API keys"),
             ("panic: removed all voters\n\ngoroutine 1 [running]:", "panic: removed all voters"),
             (no_wal, "failed to open WAL: EOF"),

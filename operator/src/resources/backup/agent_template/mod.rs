@@ -75,7 +75,8 @@ fn selector_match_counter(
     template: &PodTemplate,
     member_labels: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
-    let (member_labels, mut selectors) = (merged_labels(template, member_labels.clone()), Vec::new());
+    let (member_labels, mut selectors) =
+        (merged_labels(template, member_labels.clone()), Vec::new());
     collect_selectors(&json!(template.affinity), &member_labels, &mut selectors);
     collect_selectors(&json!(template.topology_spread_constraints), &member_labels, &mut selectors);
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
@@ -93,7 +94,9 @@ pub(super) fn labels_for_ready_pod(
 ) -> Option<Labels> {
     let beside = labels_distinct_from_members(template, agent_labels.clone(), member_labels);
     let mut apart = beside.clone();
-    apart.retain(|key, _| key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_mesh_label(key)));
+    apart.retain(|key, _| {
+        key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_mesh_label(key))
+    });
     let selected = selector_match_counter(template, member_labels);
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
@@ -130,7 +133,9 @@ fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut 
         Value::Object(fields) => {
             fields.values().for_each(|it| collect_selectors(it, member_labels, found))
         }
-        Value::Array(items) => items.iter().for_each(|it| collect_selectors(it, member_labels, found)),
+        Value::Array(items) => {
+            items.iter().for_each(|it| collect_selectors(it, member_labels, found))
+        }
         _ => {}
     }
 }
@@ -165,7 +170,8 @@ pub(super) fn restore_pod_affinity(
     let mut affinity = template.affinity.clone()?;
     let wants_members = |term: &PodAffinityTerm| {
         let selector = term.label_selector.clone().unwrap_or_default();
-        Selector::try_from(selector).is_ok_and(|it| it.matches(&member_labels) && !it.matches(agent_labels))
+        Selector::try_from(selector)
+            .is_ok_and(|it| it.matches(&member_labels) && !it.matches(agent_labels))
     };
     if let Some(near) = &mut affinity.pod_affinity
         && let Some(terms) = &mut near.required_during_scheduling_ignored_during_execution

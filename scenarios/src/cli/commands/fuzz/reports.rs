@@ -67,8 +67,9 @@ impl Campaign<'_> {
             known: self.known.clone(),
             suite: suite.clone(),
         };
-        let text = serde_json::to_string(&result)
-            .map_err(|error| operation_error(format!("serialize the shard's result as JSON: {error}")))?;
+        let text = serde_json::to_string(&result).map_err(|error| {
+            operation_error(format!("serialize the shard's result as JSON: {error}"))
+        })?;
         save_report(&result_file(folder, self.options.shard), &(text + "\n"))
     }
 

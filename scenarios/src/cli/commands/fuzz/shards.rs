@@ -82,7 +82,11 @@ impl ShardResults {
         self.results.values().next().map(|(_, result)| result)
     }
 
-    fn add_result_file(&mut self, path: PathBuf, expected_build: &str) -> Result<(), Box<ShardError>> {
+    fn add_result_file(
+        &mut self,
+        path: PathBuf,
+        expected_build: &str,
+    ) -> Result<(), Box<ShardError>> {
         let bytes = fs::read(&path)
             .map_err(|source| ShardError::Unreadable { path: path.clone(), source })?;
         let result: ShardResult = serde_json::from_slice(&bytes)

@@ -57,7 +57,8 @@ impl CurrentEpisode {
         let report = self.recording.build_report(parameters, result, wall_time);
         let scenario = match self.episode {
             None => {
-                let run_as = ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
+                let run_as =
+                    ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() };
                 Scenario { run_as, ..initial_scenario.clone() }
             }
             Some(episode) => standalone_scenario(initial_scenario, &episode, seed, &report),

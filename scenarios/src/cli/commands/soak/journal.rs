@@ -39,7 +39,10 @@ impl SoakJournal {
             Ok(lines)
         };
         let lines = opened().map_err(|why| {
-            bad_input(format!("failed to write into the --out directory {}: {why}", folder.display()))
+            bad_input(format!(
+                "failed to write into the --out directory {}: {why}",
+                folder.display()
+            ))
         })?;
         Ok(Self { folder: folder.to_owned(), lines })
     }
@@ -72,7 +75,8 @@ impl SoakJournal {
 
     /// Saves the checkpoint. A failure is only logged.
     pub(super) fn save_checkpoint(&self, checkpoint: &SoakCheckpoint) {
-        if let Err(error) = self.save_file(CHECKPOINT_FILE, &serde_json::json!(checkpoint).to_string())
+        if let Err(error) =
+            self.save_file(CHECKPOINT_FILE, &serde_json::json!(checkpoint).to_string())
         {
             eprintln!("{error}");
         }

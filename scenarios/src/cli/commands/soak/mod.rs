@@ -175,7 +175,11 @@ fn soak_config(
 }
 
 fn upgrade_versions(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
-    let mut upgrades = if from_command_line.is_empty() { UPGRADE_VERSIONS.to_vec() } else { from_command_line.to_vec() };
+    let mut upgrades = if from_command_line.is_empty() {
+        UPGRADE_VERSIONS.to_vec()
+    } else {
+        from_command_line.to_vec()
+    };
     upgrades.sort_unstable();
     upgrades
 }

@@ -278,7 +278,10 @@ impl<'a> SoakReporter<'a> {
         Ok(verdict)
     }
 
-    fn save_failed_episode(&self, result: RunOutcomeWithTrace) -> Result<Vec<String>, CommandError> {
+    fn save_failed_episode(
+        &self,
+        result: RunOutcomeWithTrace,
+    ) -> Result<Vec<String>, CommandError> {
         let Some(journal) = &self.journal else { return Ok(Vec::new()) };
         let episode = self.episode.clone();
         let wall = real_monotonic_time() - self.began;

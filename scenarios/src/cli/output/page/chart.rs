@@ -55,7 +55,8 @@ fn render_legend() -> String {
     let entry =
         |sign, (fill, label)| format!("<span><b style=\"color: {fill}\">{sign}</b> {label}</span>");
     let roles = roles.map(|role| entry('■', role_style(role))).concat();
-    let writes = entry('●', ("#6d28d9", "write requests by the operator (a larger dot means more)"));
+    let writes =
+        entry('●', ("#6d28d9", "write requests by the operator (a larger dot means more)"));
     format!("<p class=\"legend\">{roles}{writes}</p>\n")
 }
 
@@ -127,7 +128,11 @@ impl ChartBuilder<'_> {
                 }
                 Some(margin) => {
                     let height = (margin as f64 * PIXELS_PER_VOTER).max(2.0);
-                    (height, "#7fb98d", format!("member failures that quorum can survive: {margin}"))
+                    (
+                        height,
+                        "#7fb98d",
+                        format!("member failures that quorum can survive: {margin}"),
+                    )
                 }
             };
             let above = margin.is_some_and(|margin| margin >= 0);

@@ -45,8 +45,10 @@ async fn find_deployment_pod_selector(
     label: &str,
 ) -> Result<(Api<Pod>, String), WorldSetupError> {
     let failed = |why: String| {
-        WorldSetupError(format!("failed to find the operator's Deployment with the label selector \
-            `{label}`: {why}"))
+        WorldSetupError(format!(
+            "failed to find the operator's Deployment with the label selector \
+            `{label}`: {why}"
+        ))
     };
     let found =
         Api::<Deployment>::all(kube.clone()).list(&ListParams::default().labels(label)).await;
@@ -136,8 +138,12 @@ impl DeployedOperator {
             let namespace = deployment.metadata.namespace.unwrap_or_default();
             let current = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
             let key = format!("{namespace}/{name}");
-            let replicas =
-                save_or_restore_replicas(&mut self.original_replicas.lock(), key, current, scale_up);
+            let replicas = save_or_restore_replicas(
+                &mut self.original_replicas.lock(),
+                key,
+                current,
+                scale_up,
+            );
             let api: Api<Deployment> = Api::namespaced(self.kube.clone(), &namespace);
             let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
             let patched = api.patch(&name, &PatchParams::default(), &patch).await;

@@ -106,7 +106,8 @@ impl Operator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| failed_to_run_error("the operator after a fault stopped it", &error))
+        started
+            .map_err(|error| failed_to_run_error("the operator after a fault stopped it", &error))
     }
 
     /// Suspends or resumes the operator. Fails unless the operator runs as a child process (`--operator PATH`).
@@ -117,8 +118,11 @@ impl Operator {
             ));
         };
         let signalled = operator.set_paused(paused);
-        let command =
-            if paused { "`kill -STOP` to pause the operator" } else { "`kill -CONT` to resume the operator" };
+        let command = if paused {
+            "`kill -STOP` to pause the operator"
+        } else {
+            "`kill -CONT` to resume the operator"
+        };
         signalled.map_err(|error| failed_to_run_error(command, &error))
     }
 

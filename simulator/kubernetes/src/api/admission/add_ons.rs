@@ -53,7 +53,11 @@ impl ApiServer {
 
     /// Rejects a pod without `ownerReferences` if the `owned_pods_only` add-on is enabled. The error imitates a denial
     /// by a ValidatingAdmissionPolicy.
-    pub(super) fn check_pod_owner_policy(&self, resource: &Resource, object: &Value) -> ApiResult<()> {
+    pub(super) fn check_pod_owner_policy(
+        &self,
+        resource: &Resource,
+        object: &Value,
+    ) -> ApiResult<()> {
         let has_owner = !object.items("/metadata/ownerReferences").is_empty();
         if !self.add_ons.owned_pods_only || resource.id != PODS.id || has_owner {
             return Ok(());

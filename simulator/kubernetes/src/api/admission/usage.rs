@@ -28,7 +28,8 @@ pub(crate) fn all_containers(spec: &Value) -> impl Iterator<Item = &Value> {
 pub(crate) fn effective_pod_resources(spec: &Value, requests_or_limits: &str) -> ResourceAmounts {
     let of = |list: &str| {
         let containers = spec[list].as_array().into_iter().flatten();
-        containers.map(move |container| parse_resource_list(&container["resources"][requests_or_limits]))
+        containers
+            .map(move |container| parse_resource_list(&container["resources"][requests_or_limits]))
     };
     let mut total = ResourceAmounts::new();
     for (name, amount) in of("containers").flatten() {

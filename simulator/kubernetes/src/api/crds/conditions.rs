@@ -52,9 +52,15 @@ pub(crate) fn stored_versions(definition: &Value) -> Value {
     stored.into()
 }
 
-pub(super) fn set_condition(definition: &mut Value, condition_type: &str, status_reason_message: [&str; 3], now: Timestamp) {
+pub(super) fn set_condition(
+    definition: &mut Value,
+    condition_type: &str,
+    status_reason_message: [&str; 3],
+    now: Timestamp,
+) {
     let [status, reason, message] = status_reason_message;
-    let new = json!({"type": condition_type, "status": status, "reason": reason, "message": message});
+    let new =
+        json!({"type": condition_type, "status": status, "reason": reason, "message": message});
     let conditions = &mut definition["status"]["conditions"];
     if !conditions.is_array() {
         *conditions = json!([]);

@@ -33,7 +33,11 @@ pub(super) fn check_data_keys(object: &Value, field_name: &str, causes: &mut Vec
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     for (key, _) in object[field_name].as_object().into_iter().flatten() {
         let mut reject = |why: &str| {
-            causes.push(StatusCause::invalid_string_value(format!("{field_name}[{key}]"), key, why));
+            causes.push(StatusCause::invalid_string_value(
+                format!("{field_name}[{key}]"),
+                key,
+                why,
+            ));
         };
         if key.len() > 253 {
             reject("must be no more than 253 characters");

@@ -33,12 +33,20 @@ pub(super) fn check_labels(labels: &Value, field_path: &str, causes: &mut Vec<St
             let why = "must be no more than 63 characters";
             causes.push(StatusCause::invalid_string_value(field_path, value, why));
         } else if !value.is_empty() && !is_valid_qualified_name_part(value) {
-            causes.push(StatusCause::invalid_string_value(field_path, value, INVALID_LABEL_VALUE_MESSAGE));
+            causes.push(StatusCause::invalid_string_value(
+                field_path,
+                value,
+                INVALID_LABEL_VALUE_MESSAGE,
+            ));
         }
     }
 }
 
-pub(super) fn check_annotations(annotations: &Value, field_path: &str, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_annotations(
+    annotations: &Value,
+    field_path: &str,
+    causes: &mut Vec<StatusCause>,
+) {
     let mut size = 0;
     for (key, value) in annotations.as_object().into_iter().flatten() {
         check_qualified_name(&key.to_lowercase(), field_path, causes);
@@ -121,7 +129,8 @@ fn check_finalizers(resource: &Resource, object: &Value, causes: &mut Vec<Status
 /// Validates a qualified name: an optional DNS subdomain prefix and `/`, then a name.
 fn check_qualified_name(key: &str, field_path: &str, causes: &mut Vec<StatusCause>) {
     let (prefix, name) = key.split_once('/').map_or((None, key), |(left, name)| (Some(left), name));
-    let mut reject = |why: String| causes.push(StatusCause::invalid_string_value(field_path, key, why));
+    let mut reject =
+        |why: String| causes.push(StatusCause::invalid_string_value(field_path, key, why));
     if prefix == Some("") {
         reject("prefix part must be non-empty".to_owned());
     } else if let Some(why) = prefix.and_then(names::check_dns_subdomain) {

@@ -254,7 +254,11 @@ fn check_port(port: &Value, field_path: &str, requires_name: bool, causes: &mut 
     for field in ["port", "targetPort"] {
         let number = if port[field].is_null() { Some(0) } else { port[field].as_i64() };
         if let Some(number) = number.filter(|number| !(1..=65535).contains(number)) {
-            causes.push(StatusCause::invalid(format!("{field_path}.{field}"), number, PORT_RANGE_MESSAGE));
+            causes.push(StatusCause::invalid(
+                format!("{field_path}.{field}"),
+                number,
+                PORT_RANGE_MESSAGE,
+            ));
         }
     }
 }

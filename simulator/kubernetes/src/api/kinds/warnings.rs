@@ -56,8 +56,9 @@ fn fractional_bytes_warning(amount: &Value, field_path: &str) -> Option<String> 
     let text = amount.as_str()?;
     let is_fractional = parse_quantity_as_nanos(text)? % (NANOS_PER_MILLI * 1000) != 0;
     let shown = ParsedQuantity::parse(text)?;
-    is_fractional
-        .then(|| format!("{field_path}: fractional byte value \"{shown}\" is invalid, must be an integer"))
+    is_fractional.then(|| {
+        format!("{field_path}: fractional byte value \"{shown}\" is invalid, must be an integer")
+    })
 }
 
 /// Returns the init containers and then the regular containers, each with its field path.

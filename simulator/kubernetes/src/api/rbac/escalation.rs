@@ -45,7 +45,8 @@ impl ApiServer {
                 return Ok(());
             }
             // A real server names the binding's resource here, not the role's.
-            let rules = self.referenced_rules(object).ok_or_else(|| ApiError::not_found(resource, name));
+            let rules =
+                self.referenced_rules(object).ok_or_else(|| ApiError::not_found(resource, name));
             self.describe_escalation(user, object.namespace(), &rules?)
         };
         why.map_or(Ok(()), |why| {

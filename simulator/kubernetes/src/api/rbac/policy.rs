@@ -114,7 +114,9 @@ impl ApiServer {
         let stored = self.store.list(&resource.id, Some(namespace)).map(|object| &**object);
         let unstored = self.rbac.unstored.iter().map(|object| &**object);
         let others = unstored.chain(default_rbac_objects());
-        stored.chain(others.filter(move |it| it["kind"] == *resource.kind && it.namespace() == namespace))
+        stored.chain(
+            others.filter(move |it| it["kind"] == *resource.kind && it.namespace() == namespace),
+        )
     }
 }
 

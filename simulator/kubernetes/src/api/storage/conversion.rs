@@ -22,7 +22,11 @@ pub(crate) fn to_served_version(resource: &Resource, stored: &Arc<Value>) -> Arc
     Arc::new(shown)
 }
 
-pub(crate) fn to_storage_version(resource: &Resource, storage_version: &str, mut object: Value) -> Value {
+pub(crate) fn to_storage_version(
+    resource: &Resource,
+    storage_version: &str,
+    mut object: Value,
+) -> Value {
     if object["apiVersion"] == *storage_version {
         return object;
     }

@@ -37,7 +37,8 @@ impl ApiServer {
         resource: &Resource,
         object: Value,
     ) -> Result<Arc<Value>, ApiError> {
-        self.create_object(&WriteContext::new(now, actor), resource, object).map(|written| written.object)
+        self.create_object(&WriteContext::new(now, actor), resource, object)
+            .map(|written| written.object)
     }
 
     pub(crate) fn create_object(

@@ -35,7 +35,8 @@ impl ApiServer {
             (None, Some(of)) => normalize_as_go_type(object, of),
             (None, None) => Ok(Vec::new()),
         };
-        let unknown = decoded.map_err(|error| decoding_failed_error(resource, &error.to_string()))?;
+        let unknown =
+            decoded.map_err(|error| decoding_failed_error(resource, &error.to_string()))?;
         let below_unknown = |path: &str| {
             let mut rests = unknown.iter().filter_map(|parent| path.strip_prefix(parent.as_str()));
             rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '[']))

@@ -60,7 +60,12 @@ impl ApiServer {
         name: &str,
         options: &DeleteOptions,
     ) -> Result<Arc<Value>, ApiError> {
-        match self.delete_object(&WriteContext::new(now, actor), resource, (namespace, name), options)? {
+        match self.delete_object(
+            &WriteContext::new(now, actor),
+            resource,
+            (namespace, name),
+            options,
+        )? {
             DeleteOutcome::Gone(object) | DeleteOutcome::Marked(object) => Ok(object),
         }
     }
@@ -90,7 +95,11 @@ impl ApiServer {
             self.store_unless_dry_run(writer, resource, object)
         };
         if finished {
-            return Ok(DeleteOutcome::Gone(self.remove_from_store(writer, resource, (*marked).clone())));
+            return Ok(DeleteOutcome::Gone(self.remove_from_store(
+                writer,
+                resource,
+                (*marked).clone(),
+            )));
         }
         Ok(DeleteOutcome::Marked(marked))
     }
@@ -146,7 +155,12 @@ fn set_propagation_finalizer(object: &mut Value, propagation: Option<Propagation
 
 /// Marks `object` as terminating by setting `deletionTimestamp` and the grace period. If the object is already
 /// terminating, this can only shorten its grace period.
-fn mark_for_deletion(now: Timestamp, resource: &Resource, object: &mut Value, grace_seconds: Option<i64>) {
+fn mark_for_deletion(
+    now: Timestamp,
+    resource: &Resource,
+    object: &mut Value,
+    grace_seconds: Option<i64>,
+) {
     if object.is_terminating() {
         return shorten_grace_period(now, object, grace_seconds);
     }

@@ -124,7 +124,11 @@ pub(crate) fn server_side_apply(
     })
 }
 
-pub(crate) fn field_manager_for(writer: &WriteContext, resource: &Resource, subresource: &str) -> Manager {
+pub(crate) fn field_manager_for(
+    writer: &WriteContext,
+    resource: &Resource,
+    subresource: &str,
+) -> Manager {
     Manager {
         name: writer.manager.to_owned(),
         subresource: subresource.to_owned(),

@@ -179,12 +179,16 @@ pub(crate) fn check_type_meta(resource: &Resource, object: &mut Value) -> ApiRes
         return Ok(());
     }
     let (group, plain) = given_version.split_once('/').unwrap_or(("", &given_version));
-    let known = BUILT_INS.iter().any(|it| it.group == group && it.version == plain && it.kind == *kind);
+    let known =
+        BUILT_INS.iter().any(|it| it.group == group && it.version == plain && it.kind == *kind);
     if built_in {
         let why = if known {
             let prefix = resource.group.split('.').next().unwrap_or_default();
             let internal = if resource.group.is_empty() { "core" } else { prefix };
-            format!("converting ({plain}.{kind}) to ({internal}.{}): unknown conversion", resource.kind)
+            format!(
+                "converting ({plain}.{kind}) to ({internal}.{}): unknown conversion",
+                resource.kind
+            )
         } else {
             format!(
                 "no kind {kind:?} is registered for version {given_version:?} in scheme \"pkg/runtime/scheme.go:110\""
@@ -202,7 +206,8 @@ pub(crate) fn check_type_meta(resource: &Resource, object: &mut Value) -> ApiRes
         return Err(ApiError::bad_request(why));
     }
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    let cause = StatusCause::invalid_string_value("kind", &kind, format!("must be {}", resource.kind));
+    let cause =
+        StatusCause::invalid_string_value("kind", &kind, format!("must be {}", resource.kind));
     let given = Resource { kind: kind.into(), ..resource.clone() };
     Err(ApiError::invalid(&given, &name, &[cause]))
 }

@@ -84,7 +84,12 @@ impl<'a> Decoder<'a> {
         if fits { Ok(()) } else { Err(self.type_error(value, go_type)) }
     }
 
-    fn decode_list(&mut self, value: &mut Value, item: &'a GoType, go_type: &GoType) -> DecodeResult {
+    fn decode_list(
+        &mut self,
+        value: &mut Value,
+        item: &'a GoType,
+        go_type: &GoType,
+    ) -> DecodeResult {
         let Value::Array(items) = value else { return Err(self.type_error(value, go_type)) };
         for (index, value) in items.iter_mut().enumerate() {
             self.path.push(PathSegment::Index(index));
@@ -98,7 +103,12 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn decode_map(&mut self, value: &mut Value, item: &'a GoType, go_type: &GoType) -> DecodeResult {
+    fn decode_map(
+        &mut self,
+        value: &mut Value,
+        item: &'a GoType,
+        go_type: &GoType,
+    ) -> DecodeResult {
         let Value::Object(entries) = value else { return Err(self.type_error(value, go_type)) };
         for (key, value) in entries.iter_mut() {
             self.path.push(PathSegment::Key(key.clone()));
@@ -219,7 +229,12 @@ fn decode_time(value: &mut Value) -> DecodeResult {
 
 /// Builds an error worded like that of Go's `time.Parse`:
 /// `parsing time TEXT as LAYOUT: cannot parse TEXT_PART as LAYOUT_PART`.
-fn go_time_parse_error(text: &str, layout: &str, text_part: &str, layout_part: &str) -> DecodeError {
+fn go_time_parse_error(
+    text: &str,
+    layout: &str,
+    text_part: &str,
+    layout_part: &str,
+) -> DecodeError {
     let why = format!("cannot parse {text_part:?} as {layout_part:?}");
     DecodeError(format!("parsing time {text:?} as {layout:?}: {why}"))
 }

@@ -55,9 +55,10 @@ impl ApiServer {
         }
         let resume = resume.map(ContinueToken::parse).transpose()?;
         let (revision, objects) = match &resume {
-            Some(resume) => {
-                (resume.revision, self.objects_at_revision(resource, namespace, resume.revision, true)?)
-            }
+            Some(resume) => (
+                resume.revision,
+                self.objects_at_revision(resource, namespace, resume.revision, true)?,
+            ),
             None => self.objects_for_query(resource, namespace, query)?,
         };
         let passed = |object: &Arc<Value>| {

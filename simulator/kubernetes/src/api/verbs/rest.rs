@@ -261,7 +261,11 @@ impl ApiServer {
     }
 
     /// Returns the renderer for the response format that the `Accept` header requests.
-    pub(crate) fn renderer(&self, call: &ParsedApiRequest, resource: &Resource) -> ApiResult<Renderer> {
+    pub(crate) fn renderer(
+        &self,
+        call: &ParsedApiRequest,
+        resource: &Resource,
+    ) -> ApiResult<Renderer> {
         let form =
             ResponseFormat::negotiate(call.header("accept"), call.query.get("includeObject"))?;
         let printer = match self.registry.find_crd_version(resource) {

@@ -116,7 +116,8 @@ impl ApiServer {
     }
 
     pub(crate) fn scale_paths(&self, resource: &Resource) -> ScalePaths {
-        let custom = self.registry.find_crd_version(resource).and_then(|version| version.scale.clone());
+        let custom =
+            self.registry.find_crd_version(resource).and_then(|version| version.scale.clone());
         custom.unwrap_or_else(|| ScalePaths {
             spec: "spec.replicas".to_owned(),
             status: "status.replicas".to_owned(),

@@ -108,7 +108,8 @@ impl ApiServer {
 
     /// Rejects a patch whose result does not fit the built-in kind's Go type, such as a string in an integer field.
     fn check_patched_object(&self, resource: &Resource, patched: &Value) -> ApiResult<()> {
-        let Some(of) = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind) else {
+        let Some(of) = TypeTable::built_in().type_of_kind(&resource.api_version(), &resource.kind)
+        else {
             return Ok(());
         };
         match normalize_as_go_type(&mut patched.clone(), of) {
@@ -179,7 +180,11 @@ impl ApiServer {
             if missing && !is_built_in(resource) {
                 let text = String::from_utf8_lossy(call.request.body());
                 let why = format!("Object '{name}' is missing in '{text}'");
-                return Err(json::unrecognized_body_error(call.request.body(), &resource.kind, why));
+                return Err(json::unrecognized_body_error(
+                    call.request.body(),
+                    &resource.kind,
+                    why,
+                ));
             }
         }
         Ok((writer, object))
@@ -254,7 +259,8 @@ impl ApiServer {
         if code == 202 {
             renderer.form = ResponseFormat::Whole;
         }
-        let body = renderer.render_object(call.now, &self.registry.to_served_version(resource, object));
+        let body =
+            renderer.render_object(call.now, &self.registry.to_served_version(resource, object));
         Ok(Reply::from_bytes(code, "application/json", body).into())
     }
 }

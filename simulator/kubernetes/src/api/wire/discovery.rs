@@ -122,7 +122,9 @@ fn subresources(resource: &Resource) -> Vec<Subresource> {
 }
 
 fn add_short_names_and_categories(resource: &Resource, entry: &mut Value) {
-    for (field, names) in [("shortNames", &resource.short_names), ("categories", &resource.categories)] {
+    for (field, names) in
+        [("shortNames", &resource.short_names), ("categories", &resource.categories)]
+    {
         if !names.is_empty() {
             entry[field] = json!(names);
         }
@@ -151,7 +153,8 @@ fn api_resource_entries(resource: &Arc<Resource>) -> Vec<Value> {
 }
 
 fn aggregated_resource_entry(resource: &Arc<Resource>) -> Value {
-    let own_kind = json!({"group": resource.group, "version": resource.version, "kind": resource.kind});
+    let own_kind =
+        json!({"group": resource.group, "version": resource.version, "kind": resource.kind});
     let scope = if resource.namespaced { "Namespaced" } else { "Cluster" };
     let mut described = json!({
         "resource": resource.plural, "responseKind": own_kind, "scope": scope,

@@ -88,8 +88,11 @@ impl fmt::Display for RestartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.restart {
             Some((number, write)) => {
-                write!(f, "the check failed when the controller was restarted after write {number} \
-                     ({write}): ")?;
+                write!(
+                    f,
+                    "the check failed when the controller was restarted after write {number} \
+                     ({write}): "
+                )?;
             }
             None => write!(f, "the check failed before any controller restart: ")?,
         }

@@ -228,7 +228,12 @@ impl<'a> RestartCheck<'a> {
             let api = cluster.server.api.lock();
             check_nothing_unsupported(state::unmodelled_features(&api))?;
             creation_steps.record(&api, &format!("after {}", state::step_name(number)));
-            states.push(ClusterState::capture(&api, log.generated_names(), &creation_steps, &self.ignored));
+            states.push(ClusterState::capture(
+                &api,
+                log.generated_names(),
+                &creation_steps,
+                &self.ignored,
+            ));
         }
         Ok(RunOutcome { states, writes: log.write_count() })
     }

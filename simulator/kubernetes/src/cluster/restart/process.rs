@@ -45,7 +45,10 @@ impl WriteLog {
     /// Creates an empty log, and sets the write after which the controller is killed. `Some(1)` means the first write.
     /// With `None`, the controller is never killed.
     pub(super) fn with_kill_after_write(write_number: Option<usize>) -> Self {
-        Self(watch::Sender::new(WriteLogState { kill_after: write_number, ..WriteLogState::default() }))
+        Self(watch::Sender::new(WriteLogState {
+            kill_after: write_number,
+            ..WriteLogState::default()
+        }))
     }
 
     pub(super) fn start_process(&self) -> Process {

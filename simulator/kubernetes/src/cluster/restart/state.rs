@@ -68,7 +68,9 @@ impl ObjectCreationSteps {
     /// Tags each object created since the last call with `step_label`, such as "by the setup" or "after step 1".
     pub(super) fn record(&mut self, api: &ApiServer, step_label: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
-            self.0.entry(object.uid().to_owned()).or_insert_with(|| format!("<created {step_label}>"));
+            self.0
+                .entry(object.uid().to_owned())
+                .or_insert_with(|| format!("<created {step_label}>"));
         }
     }
 }
@@ -123,8 +125,12 @@ impl ClusterState {
         let mut state = BTreeMap::<String, Vec<Fields>>::new();
         for (resource, objects) in &objects {
             for object in objects {
-                let normalizer =
-                    ObjectNormalizer { generated: &generated, ages: creation_steps, object, kind: &resource.kind };
+                let normalizer = ObjectNormalizer {
+                    generated: &generated,
+                    ages: creation_steps,
+                    object,
+                    kind: &resource.kind,
+                };
                 let place = format!("{}/{}", object.namespace(), object.name());
                 let key = format!("{} {}", resource.kind, place.trim_start_matches('/'));
                 state

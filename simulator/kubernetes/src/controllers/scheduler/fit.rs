@@ -165,7 +165,11 @@ fn can_provision_volumes(node: &Value, claims: &PodVolumeClaims) -> bool {
     })
 }
 
-fn check_resources(pod: &Value, node: &Value, pods_on_node: &[&PodWithNode]) -> Option<FilterFailure> {
+fn check_resources(
+    pod: &Value,
+    node: &Value,
+    pods_on_node: &[&PodWithNode],
+) -> Option<FilterFailure> {
     let allocatable = &node["status"]["allocatable"];
     let max_pods = allocatable.text("/pods").parse().unwrap_or(110);
     if pods_on_node.len() >= max_pods {
@@ -173,7 +177,8 @@ fn check_resources(pod: &Value, node: &Value, pods_on_node: &[&PodWithNode]) -> 
     }
     ["cpu", "memory"].into_iter().find_map(|what| {
         let requested = total_resource_request(pod, what);
-        let used: i128 = pods_on_node.iter().map(|near| total_resource_request(&near.pod, what)).sum();
+        let used: i128 =
+            pods_on_node.iter().map(|near| total_resource_request(&near.pod, what)).sum();
         let capacity = quantity::parse_quantity_as_nanos(allocatable[what].as_str()?)?;
         (requested > 0 && used + requested > capacity).then_some(FilterFailure::Insufficient(what))
     })

@@ -82,11 +82,14 @@ fn is_owner_this_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool 
 }
 
 fn owner_refers_to(owner: &Owner, version_and_kind: (&str, &str), name: &str) -> bool {
-    owner.api_version == version_and_kind.0 && owner.kind == version_and_kind.1 && owner.name == name
+    owner.api_version == version_and_kind.0
+        && owner.kind == version_and_kind.1
+        && owner.name == name
 }
 
 fn has_stale_owner(claim: &Value, version_and_kind: (&str, &str), name: &str, uid: &str) -> bool {
-    let owner = claim.owners().into_iter().find(|owner| owner_refers_to(owner, version_and_kind, name));
+    let owner =
+        claim.owners().into_iter().find(|owner| owner_refers_to(owner, version_and_kind, name));
     owner.is_some_and(|owner| owner.uid != uid)
 }
 

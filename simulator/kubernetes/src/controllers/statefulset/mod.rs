@@ -298,8 +298,14 @@ fn update_status(
         collisions: revisions.collisions,
     };
     let now = cluster.now();
-    let status =
-        status::compute_status(set, spec, &names, counted.map(|pod| &**pod), deleted_outdated_pod, now);
+    let status = status::compute_status(
+        set,
+        spec,
+        &names,
+        counted.map(|pod| &**pod),
+        deleted_outdated_pod,
+        now,
+    );
     if !status::status_needs_update(&set["status"], &status) {
         return Ok(());
     }

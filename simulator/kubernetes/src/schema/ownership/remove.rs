@@ -25,12 +25,14 @@ pub(super) fn remove_field_set(value: &Value, to_remove: &FieldSet, node: &TypeN
 fn remove_map_fields(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     let mut kept = Map::new();
     for (name, value) in value.as_object().into_iter().flatten() {
-        let value =
-            match (to_remove.children.get(&PathElement::Field(name.clone())), node.field_type(name)) {
-                (Some(below), _) if below.member => continue,
-                (Some(below), Some(node)) => remove_field_set(value, below, node),
-                _ => value.clone(),
-            };
+        let value = match (
+            to_remove.children.get(&PathElement::Field(name.clone())),
+            node.field_type(name),
+        ) {
+            (Some(below), _) if below.member => continue,
+            (Some(below), Some(node)) => remove_field_set(value, below, node),
+            _ => value.clone(),
+        };
         kept.insert(name.clone(), value);
     }
     if kept.is_empty() { Value::Null } else { Value::Object(kept) }
@@ -38,11 +40,12 @@ fn remove_map_fields(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Va
 
 fn remove_items(value: &Value, to_remove: &FieldSet, node: &TypeNode) -> Value {
     let Ok(items) = items_with_path_elements(node, Some(value)) else { return value.clone() };
-    let kept = items.into_iter().filter_map(|(element, item)| match to_remove.children.get(&element) {
-        None => Some(item.clone()),
-        Some(below) if below.member => None,
-        Some(below) => Some(remove_field_set(item, below, node.list_item_type())),
-    });
+    let kept =
+        items.into_iter().filter_map(|(element, item)| match to_remove.children.get(&element) {
+            None => Some(item.clone()),
+            Some(below) if below.member => None,
+            Some(below) => Some(remove_field_set(item, below, node.list_item_type())),
+        });
     let kept: Vec<Value> = kept.collect();
     if kept.is_empty() { Value::Null } else { Value::Array(kept) }
 }

@@ -97,7 +97,12 @@ fn check_items(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: 
     }
 }
 
-fn push_type_error(expected_type: &str, value: &Value, path: &ManagedFieldPath, errors: &mut Vec<String>) {
+fn push_type_error(
+    expected_type: &str,
+    value: &Value,
+    path: &ManagedFieldPath,
+    errors: &mut Vec<String>,
+) {
     if !value.is_null() {
         errors.push(format!("{path}: expected {expected_type}, got &{{{}}}", go_format(value)));
     }

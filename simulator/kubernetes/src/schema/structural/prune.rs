@@ -25,7 +25,13 @@ struct Pruner {
 
 impl Pruner {
     /// Prunes `value` recursively. `is_resource_root` is true if `value` is the whole object or an embedded resource.
-    fn visit(&mut self, value: &mut Value, schema: Option<&Schema>, path: &FieldPath, is_resource_root: bool) {
+    fn visit(
+        &mut self,
+        value: &mut Value,
+        schema: Option<&Schema>,
+        path: &FieldPath,
+        is_resource_root: bool,
+    ) {
         let preserve = schema.is_some_and(|schema| schema.preserves_unknown);
         match value {
             Value::Object(fields) => {

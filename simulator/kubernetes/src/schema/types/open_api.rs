@@ -73,7 +73,10 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
 /// `preserve_unknown` is true if an ancestor of `schema` sets `x-kubernetes-preserve-unknown-fields`. Nested schemas
 /// inherit that setting for server-side apply, although they do not for pruning.
 fn build_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
-    Arc::new(TypeNode { shape: deduce_shape(schema, preserve_unknown), patch: patch_strategy(schema) })
+    Arc::new(TypeNode {
+        shape: deduce_shape(schema, preserve_unknown),
+        patch: patch_strategy(schema),
+    })
 }
 
 fn deduce_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
@@ -122,7 +125,9 @@ fn additional_fields_policy(schema: &Value, preserve_unknown: bool) -> Undeclare
         Some(entries @ Value::Object(_)) => Entries(build_node(entries, preserve_unknown)),
         Some(Value::Bool(true)) => Entries(TypeNode::schemaless()),
         // A schema that declares no properties allows any.
-        None if preserve_unknown || schema.get("properties").is_none() => Entries(TypeNode::schemaless()),
+        None if preserve_unknown || schema.get("properties").is_none() => {
+            Entries(TypeNode::schemaless())
+        }
         _ => Closed,
     }
 }

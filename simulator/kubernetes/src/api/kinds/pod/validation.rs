@@ -31,12 +31,21 @@ pub(crate) fn validate(spec: &Value, field_path: &str) -> Vec<StatusCause> {
     let (policy, policies) = (&spec["restartPolicy"], ["Always", "OnFailure", "Never"]);
     check_value_is_one_of(policy, &format!("{field_path}.restartPolicy"), &policies, &mut causes);
     let policies = ["ClusterFirstWithHostNet", "ClusterFirst", "Default", "None"];
-    check_value_is_one_of(&spec["dnsPolicy"], &format!("{field_path}.dnsPolicy"), &policies, &mut causes);
+    check_value_is_one_of(
+        &spec["dnsPolicy"],
+        &format!("{field_path}.dnsPolicy"),
+        &policies,
+        &mut causes,
+    );
     for field in ["hostname", "subdomain"] {
         if let Some(name) = spec[field].as_str().filter(|name| !name.is_empty())
             && let Some(why) = names::check_dns_label(name)
         {
-            causes.push(StatusCause::invalid_string_value(format!("{field_path}.{field}"), name, why));
+            causes.push(StatusCause::invalid_string_value(
+                format!("{field_path}.{field}"),
+                name,
+                why,
+            ));
         }
     }
     causes
@@ -53,7 +62,10 @@ fn check_volumes<'a>(
         let fields = volume.as_object().into_iter().flatten();
         for (extra, _) in fields.filter(|(field, _)| *field != "name").skip(1) {
             let field_path = format!("{field_path}.{extra}");
-            causes.push(StatusCause::forbidden(field_path, "may not specify more than 1 volume type"));
+            causes.push(StatusCause::forbidden(
+                field_path,
+                "may not specify more than 1 volume type",
+            ));
         }
         let name = volume["name"].as_str().unwrap_or_default();
         check_dns_label(name, &format!("{field_path}.name"), causes);
@@ -107,7 +119,11 @@ fn check_resources(resources: &Value, field_path: &str, causes: &mut Vec<StatusC
         let amounts = resources[kind].as_object().into_iter().flatten();
         for (name, value) in amounts.filter(|(_, value)| amount(value) < Some(0)) {
             let field_path = format!("{field_path}.resources.{kind}[{name}]");
-            causes.push(StatusCause::invalid(field_path, value, "must be greater than or equal to 0"));
+            causes.push(StatusCause::invalid(
+                field_path,
+                value,
+                "must be greater than or equal to 0",
+            ));
         }
     }
     for (name, request) in resources["requests"].as_object().into_iter().flatten() {
@@ -117,7 +133,11 @@ fn check_resources(resources: &Value, field_path: &str, causes: &mut Vec<StatusC
         {
             let limit = limit.as_str().unwrap_or_default();
             let why = format!("must be less than or equal to {name} limit of {limit}");
-            causes.push(StatusCause::invalid(format!("{field_path}.resources.requests"), request, why));
+            causes.push(StatusCause::invalid(
+                format!("{field_path}.resources.requests"),
+                request,
+                why,
+            ));
         }
     }
 }
@@ -174,14 +194,22 @@ fn check_mounts(
             causes.push(StatusCause::required(format!("{field_path}.name"), ""));
         } else if !volumes.contains(name) {
             let message = format!("Not found: {name:?}");
-            causes.push(StatusCause::new("FieldValueNotFound", format!("{field_path}.name"), message));
+            causes.push(StatusCause::new(
+                "FieldValueNotFound",
+                format!("{field_path}.name"),
+                message,
+            ));
         }
         let path = mount["mountPath"].as_str().unwrap_or_default();
         if path.is_empty() {
             causes.push(StatusCause::required(format!("{field_path}.mountPath"), ""));
         } else if !seen.insert(path) {
             let why = "must be unique";
-            causes.push(StatusCause::invalid_string_value(format!("{field_path}.mountPath"), path, why));
+            causes.push(StatusCause::invalid_string_value(
+                format!("{field_path}.mountPath"),
+                path,
+                why,
+            ));
         }
     }
 }
@@ -203,7 +231,11 @@ fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut 
     }
     let successes = probe["successThreshold"].as_i64().unwrap_or(1);
     if probe_field != "readinessProbe" && successes != 1 {
-        causes.push(StatusCause::invalid(format!("{field_path}.successThreshold"), successes, "must be 1"));
+        causes.push(StatusCause::invalid(
+            format!("{field_path}.successThreshold"),
+            successes,
+            "must be 1",
+        ));
     }
 }
 
