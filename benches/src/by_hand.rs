@@ -15,17 +15,17 @@ use scenarios::{
     cli::WorldKind,
     runner::RunEvent,
     scenario::{EtcdVersion, Scenario, parse, parse_version},
-    worlds::{self, PrepareOutcome, PreparedWorld, RunRequest, kube::KubeOptions},
+    worlds::{self, PreparedWorld, RunRequest, WorldSetupOutcome, kube::KubeOptions},
 };
 
 /// The member counts that the benchmark scales the cluster to, in order. They match the steps of `walk.scenario`.
-const SCALING_STEP_SIZES: [u32; 5] = [1, 3, 5, 3, 1];
+const TARGET_CLUSTER_SIZES: [u32; 5] = [1, 3, 5, 3, 1];
 
-type SecondsPerScalingStep = [f64; SCALING_STEP_SIZES.len()];
+type SecondsPerScalingStep = [f64; TARGET_CLUSTER_SIZES.len()];
 
 /// Options of `report by-hand`.
 #[derive(Clone, Debug, Args)]
-pub struct ByHandOptions {
+pub struct ScriptComparisonOptions {
     /// The script that scales etcd with kubectl and etcdctl. The values of --context and --namespace are passed to it
     /// in $CONTEXT and $NAMESPACE.
     #[arg(long, default_value = "benches/by-hand/scale", value_name = "PATH")]
@@ -46,7 +46,7 @@ pub struct ByHandOptions {
 /// # Errors
 ///
 /// Fails if `rounds` is 0, the cluster is unreachable, or the operator or the script does not finish.
-pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>> {
+pub fn compare_with_script(options: &ScriptComparisonOptions) -> Result<(), Box<dyn Error>> {
     if options.rounds == 0 {
         return Err("--rounds must be at least 1".into());
     }
@@ -75,7 +75,7 @@ pub fn compare_with_script(options: &ByHandOptions) -> Result<(), Box<dyn Error>
         let script = median(script.iter().map(seconds).collect());
         println!("{label:>8} {operator:>8.1} s {script:>8.1} s {:>7.2}", operator / script);
     };
-    for (step, size) in SCALING_STEP_SIZES.iter().enumerate() {
+    for (step, size) in TARGET_CLUSTER_SIZES.iter().enumerate() {
         print_row(&size.to_string(), &|steps: &SecondsPerScalingStep| steps[step]);
     }
     print_row("all", &|steps: &SecondsPerScalingStep| steps.iter().sum::<f64>());
@@ -109,10 +109,10 @@ fn time_scaling_by_operator(
 }
 
 fn time_scaling_by_script(
-    options: &ByHandOptions,
+    options: &ScriptComparisonOptions,
 ) -> Result<SecondsPerScalingStep, Box<dyn Error>> {
     let mut command = Command::new(&options.script);
-    command.args(SCALING_STEP_SIZES.map(|size| size.to_string()));
+    command.args(TARGET_CLUSTER_SIZES.map(|size| size.to_string()));
     command.env("VERSION", options.etcd_version.to_string());
     if let Some(kubeconfig) = &options.kube.kubeconfig {
         command.env("KUBECONFIG", kubeconfig);
@@ -126,7 +126,7 @@ fn time_scaling_by_script(
     // The script prints `SIZE SECONDS` after each step.
     let seconds: Vec<f64> =
         text.lines().filter_map(|line| line.split(' ').nth(1)?.parse().ok()).collect();
-    let count = SCALING_STEP_SIZES.len();
+    let count = TARGET_CLUSTER_SIZES.len();
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
         format!(
@@ -152,7 +152,7 @@ mod tests {
     fn scenario_has_one_step_per_size_and_the_chosen_version() {
         let version = parse_version("3.6.16").unwrap();
         let scenario = scaling_scenario(version).unwrap();
-        assert_eq!(scenario.steps.len(), SCALING_STEP_SIZES.len());
+        assert_eq!(scenario.steps.len(), TARGET_CLUSTER_SIZES.len());
         assert_eq!(scenario.cluster.version, version);
     }
 }

@@ -84,7 +84,7 @@ impl IdleOptions {
 
 pub mod by_hand {
     #[deprecated]
-    pub use crate::by_hand::ByHandOptions as ByHand;
+    pub use crate::by_hand::ScriptComparisonOptions as ByHand;
     #[deprecated]
     pub use crate::by_hand::compare_with_script as compare;
 }

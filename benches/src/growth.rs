@@ -32,7 +32,7 @@ impl ScalingCurve {
         }
     }
 
-    fn data_points(self) -> Vec<(f64, IdleOptions)> {
+    fn options_per_data_point(self) -> Vec<(f64, IdleOptions)> {
         let base =
             IdleOptions { clusters: 1, members: 3, minutes: 60, changes: 20, backups: false };
         let by_clusters = |clusters: usize| {
@@ -62,7 +62,7 @@ pub fn report(curves: &[ScalingCurve], output_dir: &Path) -> Result<(), Box<dyn 
     for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
-        for (x, idle) in curve.data_points() {
+        for (x, idle) in curve.options_per_data_point() {
             let measured = measure_in_subprocess(idle)?;
             println!("{}", table_row(x, idle, &measured));
             points.push(json!({"idle": idle, "took": measured}));

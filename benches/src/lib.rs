@@ -52,13 +52,13 @@ pub fn healthy_cluster_planner_inputs(voters: u32, size: u32) -> (Desired, Obser
             ..PodView::default()
         };
         observed.pods.insert(ordinal, pod);
-        observed.reports.insert(ordinal, Ok(member_report(&desired, id)));
+        observed.reports.insert(ordinal, Ok(healthy_member_status(&desired, id)));
     }
     observed.membership = Membership::Known { cluster_id: 1, members };
     (desired, observed)
 }
 
-fn member_report(desired: &Desired, id: u64) -> MemberStatusResponse {
+fn healthy_member_status(desired: &Desired, id: u64) -> MemberStatusResponse {
     MemberStatusResponse {
         member_id: id,
         cluster_id: 1,

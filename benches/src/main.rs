@@ -5,7 +5,7 @@
 use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
-    by_hand::{self, ByHandOptions},
+    by_hand::{self, ScriptComparisonOptions},
     growth::{self, ScalingCurve},
     idle::{self, IdleOptions},
     scale::{self, ScaleOptions},
@@ -47,7 +47,7 @@ enum Command {
     /// Measure idle clusters in a simulation and print JSON. `growth` runs this once for each data point.
     Idle(IdleOptions),
     /// Compare how fast the operator and a kubectl/etcdctl script scale etcd, on the kubeconfig's cluster.
-    ByHand(ByHandOptions),
+    ByHand(ScriptComparisonOptions),
     /// Measure an operator process with idle clusters, against `simulator serve` in real time. Prints JSON.
     Served {
         #[command(flatten)]
@@ -106,7 +106,7 @@ mod tests {
                     --kubeconfig config --context kind --namespace test --keep \
                     --operator in-process --image etcd --commands commands.yaml --reach forward";
         let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
-        assert!(matches!(cli.command, Command::ByHand(ByHandOptions { rounds: 2, .. })));
+        assert!(matches!(cli.command, Command::ByHand(ScriptComparisonOptions { rounds: 2, .. })));
     }
 
     #[test]

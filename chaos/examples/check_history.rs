@@ -7,7 +7,7 @@ use std::{io, process::ExitCode};
 
 use chaos::history::{
     export,
-    linearizable::{SearchBudget, verify},
+    linearizable::{SearchBudget, check_operations_with_budget},
 };
 
 fn main() -> ExitCode {
@@ -20,7 +20,7 @@ fn main() -> ExitCode {
         }
     };
     for (_, operations) in histories {
-        let findings = verify(&operations, SearchBudget::default());
+        let findings = check_operations_with_budget(&operations, SearchBudget::default());
         let verdict = match (&findings.violations[..], &findings.undecided[..]) {
             ([], []) => "linearizable",
             ([], _) => "undecided",

@@ -49,13 +49,14 @@ pub mod root {
     pub mod fault {
         pub use crate::faults::{Fault, ScheduledFault, ScheduledFault as Strike};
         pub use crate::targeting::{
-            AwaitedClusterState as Situation, CallTiming as Moment,
-            ClusterStateAtFault as Circumstance, FaultTarget as Target, FaultTrigger as Trigger,
-            FaultVictim as Hit, FaultVictim as Victim, NthOccurrence as Nth, OperatorCall as Call,
+            AwaitedClusterState as Situation, ClusterStateAtFault as Circumstance,
+            FaultTarget as Target, FaultTrigger as Trigger, FaultVictim as Hit,
+            FaultVictim as Victim, NthOperatorCall as Nth, OperatorCall as Call,
+            OperatorKillTiming as Moment,
         };
         pub mod call {
             pub use crate::targeting::{
-                CallTiming as Moment, NthOccurrence as Nth, OperatorCall as Call,
+                NthOperatorCall as Nth, OperatorCall as Call, OperatorKillTiming as Moment,
             };
         }
         pub mod circumstance {
@@ -63,7 +64,7 @@ pub mod root {
         }
         pub mod operator {
             pub use crate::targeting::{
-                CallTiming as Moment, NthOccurrence as Nth, OperatorCall as Call,
+                NthOperatorCall as Nth, OperatorCall as Call, OperatorKillTiming as Moment,
             };
         }
         pub mod target {
@@ -108,7 +109,7 @@ pub mod invariants {
     #[deprecated]
     pub mod available_is_true {
         pub use crate::invariants::available_is_accurate::{
-            AvailableIsAccurate as AvailableIsTrue, QUORUM_LOSS_REPORT_TIMEOUT as BOUND,
+            AvailableConditionIsAccurate as AvailableIsTrue, QUORUM_LOSS_REPORT_TIMEOUT as BOUND,
         };
     }
     #[deprecated]
@@ -131,7 +132,7 @@ pub mod invariants {
     }
     #[deprecated]
     pub mod one_change {
-        pub use crate::invariants::one_membership_change::OneMembershipChange as OneChange;
+        pub use crate::invariants::one_membership_change::OneMembershipChangeAtATime as OneChange;
     }
     #[deprecated]
     pub mod one_cluster {
@@ -461,18 +462,18 @@ impl OperatorInterceptor {
         self.cancel_operator_kills()
     }
 
-    #[deprecated = "renamed to `add_rule`"]
+    #[deprecated = "renamed to `add_fault_rule`"]
     pub fn impose(
         &self,
         rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
         trace: Option<Trace>,
     ) -> u64 {
-        self.add_rule(rule, trace)
+        self.add_fault_rule(rule, trace)
     }
 
-    #[deprecated = "renamed to `remove_rule`"]
+    #[deprecated = "renamed to `remove_fault_rule`"]
     pub fn lift(&self, number: u64) {
-        self.remove_rule(number)
+        self.remove_fault_rule(number)
     }
 
     #[deprecated = "renamed to `redirect_cache_reads`"]
@@ -562,12 +563,12 @@ impl WriteRateTracker {
 }
 
 impl crate::destructive_call::DataPlacement {
-    #[deprecated = "renamed to `data_on_claims`"]
+    #[deprecated = "renamed to `member_data_on_pvcs`"]
     pub fn data_on<'a>(
         &'a self,
         claims: &'a std::collections::BTreeSet<String>,
     ) -> impl Iterator<Item = (&'a str, &'a crate::destructive_call::MemberData)> {
-        self.data_on_claims(claims)
+        self.member_data_on_pvcs(claims)
     }
 }
 
@@ -626,7 +627,7 @@ impl crate::world::OperatorInterceptor {
     #[deprecated = "renamed to `schedule_operator_kill`"]
     pub fn kill_at(
         &self,
-        timing: crate::targeting::CallTiming,
+        timing: crate::targeting::OperatorKillTiming,
         nth: u32,
         call: crate::targeting::OperatorCall,
     ) {
@@ -699,7 +700,7 @@ impl crate::observation::Observation {
 
 pub mod invariants_no_empty_successor {
     #[deprecated]
-    pub use crate::invariants::no_empty_successor::NoEmptyReplacement as NoEmptySuccessor;
+    pub use crate::invariants::no_empty_successor::ClusterIsNotRecreatedEmpty as NoEmptySuccessor;
 }
 
 pub mod invariants_copies_are_kept {
@@ -710,4 +711,9 @@ pub mod invariants_copies_are_kept {
 pub mod text {
     #[deprecated]
     pub use crate::text::decode_text as decode;
+}
+
+pub mod history_watch_delivery {
+    #[deprecated]
+    pub use crate::history::watch_delivery::find_undelivered_write as check;
 }

@@ -89,7 +89,7 @@ impl DataPlacement {
     }
 
     /// Returns the data directories on the volumes of these PVCs, each with its PVC name.
-    pub fn data_on_claims<'a>(
+    pub fn member_data_on_pvcs<'a>(
         &'a self,
         claims: &'a BTreeSet<String>,
     ) -> impl Iterator<Item = (&'a str, &'a MemberData)> {

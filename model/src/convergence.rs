@@ -14,7 +14,7 @@ use crate::{
     steps::{Step, StepResult, commit_pending_change, visit_environment_steps},
     world::{
         Claim, Data, File, MemberState, OrdinalObjects, Pod, Published, RecordedMember,
-        RemainingBudget, Role, StatefulSetState, Template, World, ordinals,
+        RemainingBudget, Role, StatefulSetState, Template, World, all_pod_ordinals,
     },
 };
 
@@ -132,7 +132,7 @@ fn next_step(
 }
 
 fn next_environment_step(world: &World) -> Option<(Step, StepResult)> {
-    ordinals().find_map(|slot| {
+    all_pod_ordinals().find_map(|slot| {
         let mut first = None;
         visit_environment_steps(world, slot, &mut |step, next| {
             first.get_or_insert((step, next));
@@ -157,7 +157,7 @@ fn has_converged(world: &World, decisions: &mut DecisionCache<'_>) -> bool {
                 is_ordinal_unused(member, seen)
             }
         };
-        world.has_leader() && world.kube.set == Some(set) && ordinals().all(is_as_specified)
+        world.has_leader() && world.kube.set == Some(set) && all_pod_ordinals().all(is_as_specified)
     };
     matches_spec && decisions.decision_for(&view).settled
 }

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use crate::world::{
-    Claim, Data, File, Pod, Published, RecordedMember, Role, Template, Volume, World, ordinals,
+    Claim, Data, File, Pod, Published, RecordedMember, Role, Template, Volume, World,
+    all_pod_ordinals,
 };
 
 impl fmt::Display for World {
@@ -15,7 +16,7 @@ impl fmt::Display for World {
         if let Some(leader) = self.leader {
             write!(f, ", member {leader} is the leader")?;
         }
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             self.write_member_state(f, slot)?;
         }
         Ok(())

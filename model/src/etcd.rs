@@ -10,7 +10,7 @@ use crate::{
     safety::BrokenRule,
     world::{
         Claim, Data, File, MemberState, MembershipChange, OrdinalObjects, Pod, Published,
-        RecordedMember, Role, Template, Volume, World, ordinal_to_u8, ordinals,
+        RecordedMember, Role, Template, Volume, World, all_pod_ordinals, ordinal_to_u8,
     },
 };
 
@@ -21,7 +21,7 @@ impl World {
 
     /// Returns the ordinals of the voters.
     pub fn voters(&self) -> impl Iterator<Item = usize> + '_ {
-        ordinals().filter(|slot| self.members[*slot].role == Role::Voter)
+        all_pod_ordinals().filter(|slot| self.members[*slot].role == Role::Voter)
     }
 
     pub fn running_voter_count(&self) -> usize {
@@ -39,12 +39,12 @@ impl World {
     }
 
     pub fn learner_count(&self) -> usize {
-        ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
+        all_pod_ordinals().filter(|slot| self.members[*slot].role == Role::Learner).count()
     }
 
     /// Applies the changes that etcd makes on its own. A new cluster bootstraps once enough members run. A leader steps
     /// down if it has stopped, is no longer a voter, or has lost quorum.
-    pub fn bootstrap_or_drop_leader(&mut self) {
+    pub fn update_bootstrap_and_leader_state(&mut self) {
         if !self.formed {
             self.try_bootstrap();
         }
@@ -60,7 +60,7 @@ impl World {
     /// Bootstraps the cluster if a majority of the initial members (those with `initial-cluster-state: new`) is
     /// running. Every initial member becomes a voter, even if it is not running.
     fn try_bootstrap(&mut self) {
-        let initial = || ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
+        let initial = || all_pod_ordinals().filter(|slot| self.kube.slots[*slot].file == File::New);
         let running = initial().filter(|slot| self.is_running(*slot)).count();
         if running == 0 || running < quorum(initial().count()) {
             return;
@@ -123,7 +123,7 @@ impl World {
             }
             MembershipChange::Remove(slot) => self.remove_member(usize::from(slot)),
         }
-        self.bootstrap_or_drop_leader();
+        self.update_bootstrap_and_leader_state();
     }
 
     /// Removes and stops the member with ordinal `slot`. Marks its status entry and configuration file as stale.
@@ -154,7 +154,7 @@ impl World {
             return None;
         }
         let mut world = *self;
-        let pod = self.pod_after_start(slot)?;
+        let pod = self.pod_state_after_container_start(slot)?;
         if pod == seen.pod {
             return None;
         }
@@ -168,15 +168,15 @@ impl World {
             }
             member.data = Data::Here;
         }
-        world.bootstrap_or_drop_leader();
+        world.update_bootstrap_and_leader_state();
         Some(Ok(world))
     }
 
     /// Returns the pod's state after its container starts. Returns `None` if the member cannot join yet, because no
     /// other member is running.
-    fn pod_after_start(&self, slot: usize) -> Option<Pod> {
+    fn pod_state_after_container_start(&self, slot: usize) -> Option<Pod> {
         let member = self.members[slot];
-        let has_running_peer = ordinals().any(|other| {
+        let has_running_peer = all_pod_ordinals().any(|other| {
             other != slot && self.members[other].role != Role::None && self.is_running(other)
         });
         Some(match self.kube.slots[slot].file {
@@ -200,22 +200,26 @@ impl World {
         let member = self.members[slot];
         let is_due = member.role != Role::None && member.published != Published::All;
         let can_publish = self.is_running(slot) && self.has_leader();
-        self.step_if(is_due && can_publish, |world| world.members[slot].published = Published::All)
+        self.successor_if_enabled(is_due && can_publish, |world| {
+            world.members[slot].published = Published::All
+        })
     }
 
     /// Step: a running voter is elected leader.
     pub fn elect_leader(&self, slot: usize) -> Option<Self> {
         let is_eligible = self.members[slot].role == Role::Voter && self.is_running(slot);
         let can_elect = self.leader.is_none() && self.has_quorum();
-        self.step_if(is_eligible && can_elect, |world| world.leader = Some(ordinal_to_u8(slot)))
+        self.successor_if_enabled(is_eligible && can_elect, |world| {
+            world.leader = Some(ordinal_to_u8(slot))
+        })
     }
 
     /// Fault: the member's data directory is emptied and its process exits.
     pub fn lose_data(&self, slot: usize) -> Option<Self> {
-        self.step_if(self.members[slot].data == Data::Here, |world| {
+        self.successor_if_enabled(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();
             world.mark_container_crashed(slot);
-            world.bootstrap_or_drop_leader();
+            world.update_bootstrap_and_leader_state();
         })
     }
 

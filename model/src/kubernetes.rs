@@ -39,15 +39,15 @@ impl World {
     /// Fault: a pod is deleted.
     pub fn delete_pod(&self, slot: usize) -> Option<Self> {
         let is_active = !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending);
-        self.step_if(is_active, |world| {
+        self.successor_if_enabled(is_active, |world| {
             world.kube.slots[slot].pod = Pod::Ending;
-            world.bootstrap_or_drop_leader();
+            world.update_bootstrap_and_leader_state();
         })
     }
 
     /// Step: the kubelet finishes terminating a deleted pod.
     pub fn finish_pod_deletion(&self, slot: usize) -> Option<Self> {
-        self.step_if(self.kube.slots[slot].pod == Pod::Ending, |world| {
+        self.successor_if_enabled(self.kube.slots[slot].pod == Pod::Ending, |world| {
             let seen = &mut world.kube.slots[slot];
             seen.pod = Pod::None;
             seen.template = Template::Good;
@@ -61,7 +61,7 @@ impl World {
     pub fn finish_claim_deletion(&self, slot: usize) -> Option<Self> {
         let seen = self.kube.slots[slot];
         let held = !matches!(seen.pod, Pod::None | Pod::Pending);
-        self.step_if(seen.claim == Claim::Going && !held, |world| {
+        self.successor_if_enabled(seen.claim == Claim::Going && !held, |world| {
             let seen = &mut world.kube.slots[slot];
             seen.claim = Claim::None;
             if seen.record.volume == Volume::Same {
@@ -77,14 +77,14 @@ impl World {
     /// Fault: a PVC is deleted.
     pub fn delete_claim(&self, slot: usize) -> Option<Self> {
         let is_bound = self.kube.slots[slot].claim == Claim::Bound;
-        self.step_if(is_bound, |world| world.kube.slots[slot].claim = Claim::Going)
+        self.successor_if_enabled(is_bound, |world| world.kube.slots[slot].claim = Claim::Going)
     }
 
     /// Fault: a container exits for a reason unrelated to its data.
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
-        self.step_if(self.is_running(slot), |world| {
+        self.successor_if_enabled(self.is_running(slot), |world| {
             world.mark_container_crashed(slot);
-            world.bootstrap_or_drop_leader();
+            world.update_bootstrap_and_leader_state();
         })
     }
 
@@ -101,8 +101,8 @@ impl World {
     }
 
     /// Edit: the user changes `spec.size`.
-    pub fn resize(&self, size: u8) -> Option<Self> {
-        self.step_if(self.kube.size != size, |world| world.kube.size = size)
+    pub fn edit_desired_size(&self, size: u8) -> Option<Self> {
+        self.successor_if_enabled(self.kube.size != size, |world| world.kube.size = size)
     }
 
     /// Edit: the user makes a valid change to the pod template, which outdates all existing pods.
@@ -130,7 +130,7 @@ impl World {
 
     /// Models a spec edit that breaks the pod template so that no member starts, or repairs it if `is_broken` is false.
     pub fn set_template_broken(&self, is_broken: bool) -> Option<Self> {
-        self.step_if(self.kube.bad != is_broken, |world| world.kube.bad = is_broken)
+        self.successor_if_enabled(self.kube.bad != is_broken, |world| world.kube.bad = is_broken)
     }
 
     /// Models the operator writing the StatefulSet. If the user edited the pod template after the operator's cache went

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     packed::{self, BitWriter},
-    world::{KubeState, MAX_MEMBERS, MemberState, Pod, World, ordinals},
+    world::{KubeState, MAX_MEMBERS, MemberState, Pod, World, all_pod_ordinals},
 };
 
 /// The fixed time that every planner call receives.
@@ -71,7 +71,7 @@ impl OperatorView {
     #[must_use]
     pub fn cache_key(&self) -> u128 {
         let (mut low, mut high) = (BitWriter::new(), BitWriter::new());
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             let writer = if slot < 3 { &mut low } else { &mut high };
             packed::pack_ordinal_objects(writer, &self.kube.slots[slot]);
             // The operator cannot observe whether a member has its data.

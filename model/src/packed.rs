@@ -5,7 +5,7 @@
 use crate::world::{
     Claim, Data, File, KubeState, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
     OrdinalObjects, Pod, Published, RecordedMember, RemainingBudget, Role, StaleCache,
-    StatefulSetState, Template, Volume, World, ordinals,
+    StatefulSetState, Template, Volume, World, all_pod_ordinals,
 };
 
 /// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.
@@ -57,7 +57,7 @@ impl PackedWorld {
     #[must_use]
     pub fn new(world: &World) -> Self {
         let mut words = [0; MAX_MEMBERS + 1];
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             let mut writer = BitWriter::new();
             pack_member(&mut writer, &world.members[slot]);
             pack_ordinal_objects(&mut writer, &world.kube.slots[slot]);
@@ -102,7 +102,7 @@ impl PackedWorld {
             },
             left,
         };
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             let mut reader = BitReader(self.0[slot]);
             world.members[slot] = unpack_member(&mut reader);
             world.kube.slots[slot] = unpack_ordinal_objects(&mut reader);

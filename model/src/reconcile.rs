@@ -12,8 +12,8 @@ use crate::{
     safety::{self, BrokenRule},
     world::{
         Claim, Data, File, MAX_MEMBERS, MemberState, MemberStatusEntry, MembershipChange,
-        Published, RecordedMember, Role, StatefulSetState, Template, Volume, World, ordinal_to_u8,
-        ordinals,
+        Published, RecordedMember, Role, StatefulSetState, Template, Volume, World,
+        all_pod_ordinals, ordinal_to_u8,
     },
 };
 
@@ -138,15 +138,16 @@ fn bootstrap_from_seeded_volumes(world: &mut World, member_count: u8) {
 /// - A scale-down to zero that is based on an outdated spec.
 fn write_config_and_stateful_set(world: &mut World, decision: &PlannerDecision) {
     let read = *world.cached_kube_state();
-    let differ =
-        |files: &[File; MAX_MEMBERS]| ordinals().any(|slot| files[slot] != read.slots[slot].file);
+    let differ = |files: &[File; MAX_MEMBERS]| {
+        all_pod_ordinals().any(|slot| files[slot] != read.slots[slot].file)
+    };
     if let Some(files) = decision.files.filter(differ) {
         let exists = |file: File| matches!(file, File::Join | File::Started | File::Earlier);
         let is_bootstrapped = world.kube.slots.iter().any(|seen| exists(seen.file));
         if is_bootstrapped && !files.into_iter().any(exists) {
             return;
         }
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             world.kube.slots[slot].file = files[slot];
         }
     }
@@ -217,7 +218,7 @@ fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) 
 /// If the member has been removed since the decision, its entry is marked [`RecordedMember::Earlier`]. If its PVC has
 /// been replaced, the entry's volume is marked [`Volume::Other`].
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
-    for slot in ordinals() {
+    for slot in all_pod_ordinals() {
         let mut record = decision.records[slot];
         let ordinal = ordinal_to_u8(slot);
         let left = matches!(decision.act, Some(ModelAction::Remove(other, _)) if other == ordinal)

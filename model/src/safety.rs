@@ -8,7 +8,7 @@ use operator::plan::{RemovalReason, RestartReason};
 use crate::{
     decision::ModelAction,
     quorum::quorum,
-    world::{Claim, Data, File, Role, World, ordinal_to_u8, ordinals},
+    world::{Claim, Data, File, Role, World, all_pod_ordinals, ordinal_to_u8},
 };
 
 /// A safety or liveness rule that the operator broke.
@@ -81,7 +81,7 @@ pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(),
     let pods = |world: &World| world.kube.set.map_or(0, |set| set.replicas);
     let replicas = pods(after);
     if before.kube.size > 0 && replicas < pods(before) {
-        let mut beyond = ordinals().skip(usize::from(replicas));
+        let mut beyond = all_pod_ordinals().skip(usize::from(replicas));
         let needed = |slot: &usize| before.members[*slot].data == Data::Here;
         if let Some(slot) = beyond.find(needed).map(ordinal_to_u8) {
             return Err(BrokenRule::PodsBelowMembers { replicas, slot });
@@ -92,7 +92,7 @@ pub fn check_replicas_and_bootstrap(before: &World, after: &World) -> Result<(),
     let is_bootstrapped = before.kube.has_id || files(before).into_iter().any(exists);
     let bootstraps =
         |slot: &usize| files(after)[*slot] == File::New && files(before)[*slot] != File::New;
-    match ordinals().find(bootstraps) {
+    match all_pod_ordinals().find(bootstraps) {
         Some(slot) if is_bootstrapped => Err(BrokenRule::SecondBirth(ordinal_to_u8(slot))),
         _ => Ok(()),
     }
@@ -105,9 +105,9 @@ pub fn check_action(
     learner_limit: usize,
 ) -> Result<(), BrokenRule> {
     match action {
-        ModelAction::Add(_) => check_addition(world, learner_limit),
+        ModelAction::Add(_) => check_member_addition(world, learner_limit),
         ModelAction::Promote(slot) => check_promotion(world, slot),
-        ModelAction::Remove(slot, why) => check_removal(world, slot, why),
+        ModelAction::Remove(slot, why) => check_member_removal(world, slot, why),
         ModelAction::Restart(slot, why) => check_restart(world, slot, why),
         ModelAction::DeleteClaim(slot) => {
             let at = usize::from(slot);
@@ -120,7 +120,7 @@ pub fn check_action(
     }
 }
 
-fn check_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule> {
+fn check_member_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule> {
     let learners = world.learner_count();
     let members = learners + world.voters().count();
     if learners >= learner_limit {
@@ -132,7 +132,7 @@ fn check_addition(world: &World, learner_limit: usize) -> Result<(), BrokenRule>
     // One is also allowed to copy the data of a member that is about to lose its volume.
     let loses_volume = |slot: usize| runs_on_deleted_pvc(world, slot);
     let is_safe = world.voters().any(|slot| !loses_volume(slot));
-    let evacuates = ordinals().any(loses_volume) && (members <= size || !is_safe);
+    let evacuates = all_pod_ordinals().any(loses_volume) && (members <= size || !is_safe);
     if world.cache.is_none() && !evacuates && (complete || members > size) {
         return Err(BrokenRule::AddedBeyond(members));
     }
@@ -150,7 +150,7 @@ fn check_promotion(world: &World, slot: u8) -> Result<(), BrokenRule> {
     Ok(())
 }
 
-fn check_removal(world: &World, slot: u8, reason: RemovalReason) -> Result<(), BrokenRule> {
+fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> Result<(), BrokenRule> {
     let at = usize::from(slot);
     if world.members[at].role != Role::Voter {
         return Ok(());

@@ -10,7 +10,7 @@ use crate::{
     operator_view::{OperatorView, TimeSinceChange},
     reconcile::{ReconcileOutcome, ReconcilePass, run_reconcile_pass},
     safety::BrokenRule,
-    world::{MembershipChange, RemainingBudget, World, ordinals},
+    world::{MembershipChange, RemainingBudget, World, all_pod_ordinals},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub fn for_each_step(
             visit(Step::Pass(pass), next);
         }
     }
-    for slot in ordinals() {
+    for slot in all_pod_ordinals() {
         visit_environment_steps(world, slot, visit);
     }
     if let Some(change) = world.pending {
@@ -65,7 +65,7 @@ pub fn for_each_step(
     }
     if world.left.faults > 0 {
         visit_faults(world, visit);
-        visit_faulty_passes(world, decisions, visit);
+        visit_faulty_reconcile_passes(world, decisions, visit);
     }
 }
 
@@ -107,7 +107,7 @@ fn visit_edits(world: &World, max_cluster_size: u8, visit: &mut dyn FnMut(Step, 
         }
     };
     for size in 0..=max_cluster_size {
-        edit(Step::Resize(size), world.resize(size));
+        edit(Step::Resize(size), world.edit_desired_size(size));
     }
     edit(Step::Edit, Some(world.edit_template()));
     edit(Step::Mistake(true), world.set_template_broken(true));
@@ -125,7 +125,7 @@ fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
             visit(step, Ok(World { left, ..next }));
         }
     };
-    for slot in ordinals() {
+    for slot in all_pod_ordinals() {
         fault(Step::Crash(slot), world.crash_container(slot));
         fault(Step::DeletePod(slot), world.delete_pod(slot));
         fault(Step::LoseData(slot), world.lose_data(slot));
@@ -135,7 +135,7 @@ fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
 }
 
 /// Visits reconcile passes with a rejected write, an operator crash, a lost response or an unreachable member.
-fn visit_faulty_passes(
+fn visit_faulty_reconcile_passes(
     world: &World,
     decisions: &mut DecisionCache<'_>,
     visit: &mut dyn FnMut(Step, StepResult),
@@ -153,7 +153,7 @@ fn visit_faulty_passes(
         }
     }
     for age in [TimeSinceChange::Settled, TimeSinceChange::Old] {
-        for slot in ordinals().filter(|slot| world.is_running(*slot)) {
+        for slot in all_pod_ordinals().filter(|slot| world.is_running(*slot)) {
             try_pass(ReconcilePass { unreachable: Some(slot), ..ReconcilePass::fault_free(age) });
         }
     }

@@ -21,7 +21,7 @@ use crate::{
     operator_view::{FIXED_PLANNER_TIME, OperatorView},
     world::{
         Claim, File, MAX_MEMBERS, MemberState, MemberStatusEntry, Pod, Published, RecordedMember,
-        Role, Template, Volume, ordinal_to_u8, ordinals,
+        Role, Template, Volume, all_pod_ordinals, ordinal_to_u8,
     },
 };
 
@@ -55,7 +55,7 @@ impl PlannerTranslator {
     pub fn new(version: EtcdVersion) -> Self {
         let desired = default_desired_state(version);
         let identity = &desired.identity;
-        let ids: BTreeMap<u32, u64> = ordinals()
+        let ids: BTreeMap<u32, u64> = all_pod_ordinals()
             .map(|slot| u32::from(ordinal_to_u8(slot)))
             .map(|ordinal| (ordinal, identity.bootstrap_member_id(ordinal)))
             .collect();
@@ -112,7 +112,7 @@ impl PlannerTranslator {
             membership: self.membership(view),
             ..Observed::default()
         };
-        for slot in ordinals() {
+        for slot in all_pod_ordinals() {
             self.observe_member(view, slot, &mut observed);
         }
         observed.status.cluster_id = view.kube.has_id.then(|| format!("{CLUSTER_ID:x}"));
@@ -127,16 +127,16 @@ impl PlannerTranslator {
         let pod = pod_view(view, slot);
         let has_address = pod.as_ref().is_some_and(|pod| pod.ip.is_some());
         if view.answers[slot] {
-            observed.reports.insert(ordinal, Ok(self.member_report(view, slot)));
+            observed.reports.insert(ordinal, Ok(self.etcd_status_response(view, slot)));
         } else if has_address {
             observed.reports.insert(ordinal, Err("connection refused".to_owned()));
         }
         observed.pods.extend(pod.map(|pod| (ordinal, pod)));
         observed.claims.extend(claim_view(view, slot).map(|claim| (ordinal, claim)));
-        observed.status.members.extend(self.member_status(view, slot));
+        observed.status.members.extend(self.status_entry_for_member(view, slot));
     }
 
-    fn member_report(&self, view: &OperatorView, slot: usize) -> MemberStatusResponse {
+    fn etcd_status_response(&self, view: &OperatorView, slot: usize) -> MemberStatusResponse {
         MemberStatusResponse {
             member_id: self.slots[slot].id,
             cluster_id: CLUSTER_ID,
@@ -154,10 +154,12 @@ impl PlannerTranslator {
     /// Returns the membership, which is known only if there is a leader and a voter responds.
     fn membership(&self, view: &OperatorView) -> Membership {
         let votes = |slot: usize| view.members[slot].role == Role::Voter;
-        if view.leader.is_none() || !ordinals().any(|slot| view.answers[slot] && votes(slot)) {
+        if view.leader.is_none()
+            || !all_pod_ordinals().any(|slot| view.answers[slot] && votes(slot))
+        {
             return Membership::Unknown { why: "no reachable member has a leader".into() };
         }
-        let members = ordinals().zip(&view.members);
+        let members = all_pod_ordinals().zip(&view.members);
         let members = members.filter(|(_, member)| member.role != Role::None);
         let members = members.map(|(slot, member)| self.etcd_member(slot, member));
         Membership::Known { cluster_id: CLUSTER_ID, members: members.collect() }
@@ -180,7 +182,7 @@ impl PlannerTranslator {
         }
     }
 
-    fn member_status(&self, view: &OperatorView, slot: usize) -> Option<MemberStatus> {
+    fn status_entry_for_member(&self, view: &OperatorView, slot: usize) -> Option<MemberStatus> {
         let MemberStatusEntry { member_ref, learner, volume } = view.kube.slots[slot].record;
         let id = match member_ref {
             RecordedMember::Nobody => return None,
@@ -207,7 +209,7 @@ impl PlannerTranslator {
 
     /// Converts an entry of `status.members` into the member's ordinal and the model's form of that entry.
     pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, MemberStatusEntry)> {
-        let slot = ordinals().find(|slot| self.slots[*slot].name == member.name)?;
+        let slot = all_pod_ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);
         let record = MemberStatusEntry {
             member_ref: if is_present { RecordedMember::Present } else { RecordedMember::Earlier },

@@ -21,7 +21,7 @@ const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
 /// A delay long enough for the operator to assume that all clients have loaded a new CA bundle. The model backdates a
 /// CA change by this much to simulate the wait.
-const PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
+const PROPAGATED_CA_CHANGE_AGE: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,7 +62,7 @@ enum PropagationStage {
 type SignerSetId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct TrustState {
+struct CertRotationState {
     signers: u8,
     company: Option<u8>,
     now: SignerSetId,
@@ -74,7 +74,7 @@ struct TrustState {
 
 /// The inputs of one rotation decision by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct RotationInput {
+struct CertRotationInput {
     now: SignerSetId,
     signers: u8,
     company: Option<u8>,
@@ -114,7 +114,7 @@ struct CertificateFixtures<'a> {
     companies: Vec<ExternalCertificate>,
     sets: Vec<CertificateSigners>,
     signed: BTreeMap<String, SigningCa>,
-    decisions: BTreeMap<RotationInput, SignerSetId>,
+    decisions: BTreeMap<CertRotationInput, SignerSetId>,
 }
 
 const SERVICE_DNS_NAME: &str = "demo-client.default.svc";
@@ -199,7 +199,7 @@ impl<'a> CertificateFixtures<'a> {
         let list = |signers: &[SigningCa], is_peer_ca| {
             signers.iter().map(|it| self.ca_certificate(*it, is_peer_ca)).collect()
         };
-        let ago = if is_propagated { PROPAGATION_DELAY } else { SignedDuration::ZERO };
+        let ago = if is_propagated { PROPAGATED_CA_CHANGE_AGE } else { SignedDuration::ZERO };
         ActiveCertificates {
             server: self.server_certificate(set.server),
             authorities: list(&set.authorities, false),
@@ -261,7 +261,7 @@ impl<'a> CertificateFixtures<'a> {
         })
     }
 
-    fn next_signer_set(&mut self, input: RotationInput) -> SignerSetId {
+    fn next_signer_set(&mut self, input: CertRotationInput) -> SignerSetId {
         if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
@@ -297,7 +297,7 @@ impl<'a> CertificateFixtures<'a> {
     }
 }
 
-impl TrustState {
+impl CertRotationState {
     fn new(certs: &mut CertificateFixtures<'_>) -> Self {
         let first = certs.clusters[0].1.clone();
         let first = certs.signer_set_of(&first);
@@ -314,7 +314,7 @@ impl TrustState {
 
     fn reconcile_certificates(mut self, certs: &mut CertificateFixtures<'_>) -> Self {
         let mut started = self.started.iter();
-        let input = RotationInput {
+        let input = CertRotationInput {
             now: self.now,
             signers: self.signers,
             company: self.company,
@@ -325,7 +325,7 @@ impl TrustState {
         let mut next = certs.next_signer_set(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs.next_signer_set(RotationInput { members_show: false, ..input });
+            next = certs.next_signer_set(CertRotationInput { members_show: false, ..input });
         }
         if next != self.now {
             (self.now, self.age) = (next, PropagationStage::New);
@@ -406,10 +406,10 @@ pub fn check_certificate_rotation(
     max_ca_changes: u8,
 ) -> CertRotationReport {
     let mut certs = CertificateFixtures::new(rule, max_ca_changes);
-    let first = TrustState::new(&mut certs);
+    let first = CertRotationState::new(&mut certs);
     let mut known = BTreeSet::from([first]);
     // Each state with the index of its parent and the step that led to it.
-    let mut all: Vec<(TrustState, usize, String)> = vec![(first, 0, String::new())];
+    let mut all: Vec<(CertRotationState, usize, String)> = vec![(first, 0, String::new())];
     let mut next = 0;
     while let Some(world) = all.get(next).map(|(world, ..)| *world) {
         if let Some(refused) = world.find_tls_rejection(&certs) {
@@ -427,7 +427,7 @@ pub fn check_certificate_rotation(
 }
 
 fn steps_leading_to(
-    visited: &[(TrustState, usize, String)],
+    visited: &[(CertRotationState, usize, String)],
     mut state_index: usize,
 ) -> Vec<String> {
     let mut steps = Vec::new();

@@ -203,7 +203,7 @@ pub struct World {
     pub left: RemainingBudget,
 }
 
-pub fn ordinals() -> std::ops::Range<usize> {
+pub fn all_pod_ordinals() -> std::ops::Range<usize> {
     0..MAX_MEMBERS
 }
 
@@ -245,7 +245,11 @@ impl World {
     }
 
     /// Returns a copy of this state with `change` applied, or `None` if `is_enabled` is false.
-    pub fn step_if(&self, is_enabled: bool, change: impl FnOnce(&mut Self)) -> Option<Self> {
+    pub fn successor_if_enabled(
+        &self,
+        is_enabled: bool,
+        change: impl FnOnce(&mut Self),
+    ) -> Option<Self> {
         is_enabled.then(|| {
             let mut world = *self;
             change(&mut world);

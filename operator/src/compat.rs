@@ -23,7 +23,7 @@ use crate::{
         LiveObjects, MemberEndpoint, Membership, ObjectCaches, Observed, PodView, RestoreResolver,
         RestoreView,
     },
-    plan::{Action, Gate, Plan, Precondition, QuorumError, RestoreStep, Task, Waiting},
+    plan::{Action, Plan, Precondition, QuorumError, QuorumGate, RestoreStep, Task, Waiting},
     tls::{
         ActiveCertificates, CertKeyPair, Certificates, ClusterCas, DesiredCertificates,
         ExternalCaPolicy, ExternalCertificate, PresentedCertificate, RotatingCa, TlsClient,
@@ -198,19 +198,21 @@ pub mod agent {
     #[deprecated]
     pub use crate::agent::AgentCommand as Agent;
     #[deprecated]
-    pub use crate::agent::ArchiveJob as FollowJob;
+    pub use crate::agent::ArchiveChangeLogJob as FollowJob;
     #[deprecated]
     pub use crate::agent::{
         AgentError as AgentFailed, AgentOutcome as Done, COPIED_DATA_DIR as COPIED,
         ClusterPath as Name, DirectoryOpener as Folders, EXIT_NEEDS_BACKUP as WANTS_BACKUP,
         EXIT_NEEDS_NEW_POD as WANTS_POD, HttpClientError as NoHttp, HttpServerStarter as ServePage,
-        InvalidProxy as UnknownProxy, LATEST_BACKUP as LATEST,
-        MISSING_IDENTITY_MESSAGE as WANTS_IDENTITY, RequestHandler as Page,
+        InvalidProxyUrlError as UnknownProxy, LATEST_BACKUP as LATEST,
+        MISSING_DECRYPTION_KEY_MESSAGE as WANTS_IDENTITY, RequestHandler as Page,
         RetainedBackupTimes as Kept, SNAPSHOT_FILE as SNAPSHOT, STAGING_DIR as STAGING,
         ShutdownSignal as Stop, StoreError as StoreFailed, open_directory as open_folder,
         production_http_client as live_http_client, retained_backups as keep,
         serve_http_connection as answer, start_http_server as serve_page,
     };
+    #[deprecated]
+    pub use crate::agent::{BackupManifest as Manifest, CopyDataDirJob as CopyJob};
 }
 
 pub mod api {
@@ -228,8 +230,8 @@ pub mod api {
     pub use crate::api::{
         FENCED_ANNOTATION as FENCED, InvalidRecipients as RecipientsRefused,
         InvalidWindow as WindowRefused, MAX_CLUSTER_SIZE as MAX_SIZE, PAUSED_ANNOTATION as PAUSED,
-        STORE_CA_FILE_ENV_VAR as STORE_AUTHORITIES_FILE, STORE_CA_KEY as STORE_AUTHORITIES,
-        spec_schemas as specs,
+        STORE_CA_BUNDLE_SECRET_ENTRY as STORE_AUTHORITIES,
+        STORE_CA_FILE_ENV_VAR as STORE_AUTHORITIES_FILE, spec_schemas as specs,
     };
 }
 
@@ -261,8 +263,8 @@ pub mod etcd {
     #[deprecated]
     pub use crate::etcd::{
         DEFRAGMENT_TIMEOUT as DEFRAGMENT_DEADLINE, DatabaseStatus as Database,
-        HASH_KV_TIMEOUT as HASH_DEADLINE, KeyRange as Keys, KvHash as Hash,
-        LOCAL_CALL_TIMEOUT as LOCAL_DEADLINE, LOGIN_REQUIRED_MESSAGE as WANTS_LOGIN,
+        FAST_CALL_TIMEOUT as LOCAL_DEADLINE, HASH_KV_TIMEOUT as HASH_DEADLINE, KeyRange as Keys,
+        KvHash as Hash, LOGIN_REQUIRED_MESSAGE as WANTS_LOGIN,
         QUORUM_CALL_TIMEOUT as QUORUM_DEADLINE,
     };
 }
@@ -342,6 +344,8 @@ pub mod observe {
 
 pub mod plan {
     #[deprecated]
+    pub use crate::plan::QuorumGate as Gate;
+    #[deprecated]
     pub use crate::plan::quorum_size as quorum;
     #[deprecated]
     pub use crate::plan::{
@@ -358,15 +362,15 @@ pub mod plan_audit {
 
 pub mod report {
     #[deprecated]
-    pub use crate::report::lists_stopped_as_healthy as lists_stopped_members;
+    pub use crate::report::has_unreported_stopped_member as lists_stopped_members;
     #[deprecated]
     pub use crate::report::{
         compute_status as status, differ_only_in_messages as differ_by_words,
         differ_only_in_progressing as differ_by_a_step,
-        has_unreported_quorum_loss as lacks_majority, invalid_spec_status as refused,
-        lists_stopped_as_healthy as counts_the_gone, mark_stopped_members as without_the_gone,
-        peer_connections as peers, provisional_status as in_doubt,
-        quorum_lost_status as without_majority,
+        has_unreported_quorum_loss as lacks_majority,
+        has_unreported_stopped_member as counts_the_gone, invalid_spec_status as refused,
+        mark_stopped_members as without_the_gone, peer_connections as peers,
+        quorum_lost_status as without_majority, status_during_possible_election as in_doubt,
     };
 }
 
@@ -420,8 +424,8 @@ pub mod resources_member_config {
         files_with_external_members as files_beside, force_new_cluster_file as forced_file,
         is_fenced as is_stopped, previous_pod_uid as earlier_pod,
         with_cluster_state_existing as joining, with_desired_settings as with_settings,
-        with_fence as stopped, with_previous_pod_uid as in_place_of,
-        without_fence as started_again,
+        with_previous_pod_uid as in_place_of, with_startup_blocked as stopped,
+        with_startup_unblocked as started_again,
     };
 }
 
@@ -583,9 +587,9 @@ impl AgentCommand {
 }
 
 impl BackupJob {
-    #[deprecated = "renamed to `clean_store_volume`"]
+    #[deprecated = "renamed to `clean_up_partial_uploads`"]
     pub fn tidy_volume(&self) {
-        self.clean_store_volume()
+        self.clean_up_partial_uploads()
     }
 }
 
@@ -796,14 +800,14 @@ impl EtcdOptionDefaults {
         self.max_learners()
     }
 
-    #[deprecated = "renamed to `from_recorded_name`"]
+    #[deprecated = "renamed to `from_annotation_value`"]
     pub fn of(word: &str) -> Self {
-        Self::from_recorded_name(word)
+        Self::from_annotation_value(word)
     }
 
-    #[deprecated = "renamed to `recorded_name`"]
+    #[deprecated = "renamed to `to_annotation_value`"]
     pub fn word(self) -> Option<&'static str> {
-        self.recorded_name()
+        self.to_annotation_value()
     }
 }
 
@@ -827,9 +831,9 @@ impl EtcdCluster {
 }
 
 impl EtcdClusterStatus {
-    #[deprecated = "renamed to `with_first_release_fields`"]
+    #[deprecated = "renamed to `pruned_for_oldest_crd`"]
     pub fn as_of_first_release(self) -> Self {
-        self.with_first_release_fields()
+        self.pruned_for_oldest_crd()
     }
 }
 
@@ -871,9 +875,9 @@ impl EtcdVersion {
         self.is_compact_hash_check_safe()
     }
 
-    #[deprecated = "renamed to `watch_auth_fix_version`"]
+    #[deprecated = "renamed to `version_fixing_watch_vulnerability`"]
     pub fn keeps_users_apart_from(self) -> Option<Self> {
-        self.watch_auth_fix_version()
+        self.version_fixing_watch_vulnerability()
     }
 
     #[deprecated = "renamed to `check_change_to`"]
@@ -976,7 +980,7 @@ impl ExternalCertificate {
     }
 }
 
-impl Gate {
+impl QuorumGate {
     #[deprecated = "renamed to `healthy_count`"]
     pub fn healthy(&self) -> usize {
         self.healthy_count()
@@ -987,9 +991,9 @@ impl Gate {
         self.check_promotion()
     }
 
-    #[deprecated = "renamed to `check_unresponsive_promotion`"]
+    #[deprecated = "renamed to `check_unresponsive_learner_promotion`"]
     pub fn promotion_unseen(&self) -> Result<(), QuorumError> {
-        self.check_unresponsive_promotion()
+        self.check_unresponsive_learner_promotion()
     }
 
     #[deprecated = "renamed to `check_removal`"]
@@ -1062,6 +1066,14 @@ impl Member {
 }
 
 impl MemberClient {
+    #[deprecated = "renamed to `hash_kv_at_revision`"]
+    pub async fn hash(
+        &self,
+        revision: i64,
+    ) -> Result<crate::etcd::KvHash, crate::etcd::EtcdCallError> {
+        self.hash_kv_at_revision(revision).await
+    }
+
     #[deprecated = "renamed to `is_auth_enabled`"]
     pub async fn authentication_is_on(&self) -> Result<bool, EtcdCallError> {
         self.is_auth_enabled().await
@@ -1087,9 +1099,9 @@ impl MemberClient {
         self.granted_lease_ttl(lease).await
     }
 
-    #[deprecated = "renamed to `fetch_member_report`"]
+    #[deprecated = "renamed to `fetch_member_status`"]
     pub async fn report(&self) -> Result<MemberStatusResponse, EtcdCallError> {
-        self.fetch_member_report().await
+        self.fetch_member_status().await
     }
 
     #[deprecated = "renamed to `user_roles`"]
@@ -1192,13 +1204,13 @@ impl PeerListeners {
 }
 
 impl Plan {
-    #[deprecated = "renamed to `stop_precondition`"]
+    #[deprecated = "renamed to `precondition_for_stopping_pods`"]
     pub fn asked_before_a_stop(
         &self,
         desired: &Desired,
         observed: &Observed,
     ) -> Option<Precondition> {
-        self.stop_precondition(desired, observed)
+        self.precondition_for_stopping_pods(desired, observed)
     }
 }
 
@@ -1560,9 +1572,9 @@ impl Waiting {
 }
 
 impl WriteFailed {
-    #[deprecated = "renamed to `permanent_rejection`"]
+    #[deprecated = "renamed to `wait_reason_if_permanent`"]
     pub fn refusal(&self) -> Option<Waiting> {
-        self.permanent_rejection()
+        self.wait_reason_if_permanent()
     }
 }
 

@@ -182,7 +182,7 @@ fn print_crds(name: Option<&str>) -> ExitCode {
 
 /// The file from which Kubernetes reads a container's termination message (Kubernetes docs, "Customizing the
 /// termination message"). It does not exist outside a pod.
-const TERMINATION_LOG: &str = "/dev/termination-log";
+const TERMINATION_LOG_PATH: &str = "/dev/termination-log";
 
 #[tokio::main(flavor = "current_thread")]
 async fn run_agent(agent: &AgentCommand) -> ExitCode {
@@ -205,17 +205,17 @@ async fn run_agent(agent: &AgentCommand) -> ExitCode {
         },
     };
     if let AgentCommand::Backup(job) = agent {
-        job.clean_store_volume();
+        job.clean_up_partial_uploads();
     }
     let (code, message) = agent.run_to_exit_status(&context).await;
     report_agent_exit(code, &message)
 }
 
 fn report_agent_exit(code: u8, message: &str) -> ExitCode {
-    if std::path::Path::new(TERMINATION_LOG).exists()
-        && let Err(failure) = std::fs::write(TERMINATION_LOG, message)
+    if std::path::Path::new(TERMINATION_LOG_PATH).exists()
+        && let Err(failure) = std::fs::write(TERMINATION_LOG_PATH, message)
     {
-        warn!(error = %failure, "failed to write the agent's result to {TERMINATION_LOG}");
+        warn!(error = %failure, "failed to write the agent's result to {TERMINATION_LOG_PATH}");
     }
     println!("{message}");
     ExitCode::from(code)

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// The etcd revisions held by a cluster's backups and volumes, all taken with no quorum recovery in between.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DataCopyRevisions {
+pub(crate) struct BackupAndVolumeRevisions {
     /// The revisions of full backups whose snapshot is in the store.
     pub(crate) snapshots: Vec<i64>,
     /// The revisions of full backups whose manifest is in the store but whose snapshot is missing.
@@ -46,7 +46,7 @@ pub(crate) struct RestorableRevisions {
 }
 
 impl RestorableRevisions {
-    pub(crate) fn from_copies(mut copies: DataCopyRevisions) -> Self {
+    pub(crate) fn from_copies(mut copies: BackupAndVolumeRevisions) -> Self {
         copies.snapshots.sort_unstable();
         copies.log.sort_unstable();
         let mut log = copies.log.iter().peekable();
@@ -81,7 +81,7 @@ impl RestorableRevisions {
 
     /// Returns the gap between the newest restorable revision and the newest revision that was backed up. A missing
     /// snapshot or log file causes such a gap. Returns `None` if there is no gap.
-    pub(crate) fn unrestorable_tail(&self) -> Option<RevisionGap> {
+    pub(crate) fn newest_unrestorable_revisions(&self) -> Option<RevisionGap> {
         let restorable = self.highest_revision_in_store();
         let known = self.known.filter(|known| Some(*known) > restorable)?;
         Some(RevisionGap { restorable, known })
@@ -96,29 +96,42 @@ mod tests {
 
     fn from_store(snapshots: &[i64], missing: &[i64], log: &[(i64, i64)]) -> RestorableRevisions {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
-        let copies = DataCopyRevisions { snapshots, missing_snapshots, log, volumes: Vec::new() };
+        let copies =
+            BackupAndVolumeRevisions { snapshots, missing_snapshots, log, volumes: Vec::new() };
         RestorableRevisions::from_copies(copies)
     }
 
     #[test]
     fn a_missing_object_is_a_gap_only_if_nothing_else_has_its_revisions() {
         let gap = |restorable, known| Some(RevisionGap { restorable, known });
-        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 12)]).unrestorable_tail(), gap(Some(5), 12));
-        assert_eq!(from_store(&[1], &[], &[(2, 5), (9, 8)]).unrestorable_tail(), gap(Some(5), 8));
-        assert_eq!(from_store(&[1], &[7], &[(2, 5)]).unrestorable_tail(), gap(Some(5), 7));
-        assert_eq!(from_store(&[], &[7], &[(8, 9)]).unrestorable_tail(), gap(None, 9));
-        assert_eq!(from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).unrestorable_tail(), None);
-        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).unrestorable_tail(), None);
+        assert_eq!(
+            from_store(&[1], &[], &[(2, 5), (9, 12)]).newest_unrestorable_revisions(),
+            gap(Some(5), 12)
+        );
+        assert_eq!(
+            from_store(&[1], &[], &[(2, 5), (9, 8)]).newest_unrestorable_revisions(),
+            gap(Some(5), 8)
+        );
+        assert_eq!(
+            from_store(&[1], &[7], &[(2, 5)]).newest_unrestorable_revisions(),
+            gap(Some(5), 7)
+        );
+        assert_eq!(from_store(&[], &[7], &[(8, 9)]).newest_unrestorable_revisions(), gap(None, 9));
+        assert_eq!(
+            from_store(&[1, 8], &[], &[(2, 5), (9, 12)]).newest_unrestorable_revisions(),
+            None
+        );
+        assert_eq!(from_store(&[1], &[7], &[(2, 12)]).newest_unrestorable_revisions(), None);
     }
 
     #[test]
     fn the_store_is_preferred_only_when_it_is_ahead_of_every_volume() {
         let highest = |volumes: &[i64]| {
-            let copies = DataCopyRevisions {
+            let copies = BackupAndVolumeRevisions {
                 snapshots: vec![4],
                 log: vec![(5, 7)],
                 volumes: volumes.into(),
-                ..DataCopyRevisions::default()
+                ..BackupAndVolumeRevisions::default()
             };
             RestorableRevisions::from_copies(copies).highest_revision()
         };

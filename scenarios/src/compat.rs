@@ -56,8 +56,8 @@ pub mod root {
         pub mod offered {
             pub use crate::report::card::offered::{
                 SupportedScenario as Offered, UnsupportedScenarioLine as NotOffered,
-                find_invalid_cannot_entry as unknown, first_non_portable_line as ours_alone,
-                reduce_to_supported as offered,
+                find_typo_in_unsupported_list as unknown,
+                first_operator_specific_line as ours_alone, remove_unsupported_lines as offered,
             };
         }
         pub mod score {
@@ -117,7 +117,8 @@ pub mod root {
     #[deprecated]
     pub mod overheard {
         pub use crate::report::log_capture::{
-            CaptureLayer as Overhear, captured_errors as heard, filtered_capture_layer as layer,
+            OperatorLogCaptureLayer as Overhear, captured_errors as heard,
+            filtered_capture_layer as layer,
         };
     }
     #[deprecated]
@@ -150,7 +151,7 @@ pub mod root {
             OneWayPartition as Cut, OperatorCommands as Commands, OperatorProgram,
             ProcessFaultInjector as Faults, ProcessRole as Side, ProcessRuntime,
             SandboxError as CannotEnter, enter_sandbox as enter,
-            harness_addresses as own_addresses,
+            in_process_host_ips as own_addresses,
         };
     }
     #[deprecated]
@@ -158,9 +159,9 @@ pub mod root {
         pub use crate::{
             cli::WorldKind,
             report::run::{
-                ClusterSnapshot, DiagramMarker as Mark, Episode, EpisodeGenerator as Episodes,
-                EventSink as Tell, MarkerKind as About, PodRole as Role,
-                RunOutcomeWithTrace as Ran, SoakConfig as Soak, SoakProgress,
+                ClusterSnapshot, DiagramMarker as Mark, Episode, EventSink as Tell,
+                MarkerKind as About, PodRole as Role, RunOutcomeWithTrace as Ran,
+                SoakConfig as Soak, SoakProgress, SoakStepGenerator as Episodes,
             },
             runner::{RunEvent as Event, RunOutcome as Outcome},
             worlds::RunRequest as Request,
@@ -277,7 +278,7 @@ pub mod cli {
     #[deprecated]
     pub use crate::cli::ListArgs as List;
     #[deprecated]
-    pub use crate::cli::PlantedArgs as Planted;
+    pub use crate::cli::PlantedBugsArgs as Planted;
     #[deprecated]
     pub use crate::cli::ReplayArgs as Replay;
     #[deprecated]
@@ -429,9 +430,9 @@ pub mod scenario {
         pub use crate::scenario::{
             KubernetesSetup as Surroundings,
             kubernetes_setup::{
-                CONTROL_PLANE_SENTENCE as CONTROL_PLANE, MESH_SENTENCE as MESH,
-                OWNED_PODS_ONLY_SENTENCE as OWNED_PODS_ONLY, add_on_sentences as installed,
-                volume_topology_sentence as volumes,
+                CONTROL_PLANE_SENTENCE as CONTROL_PLANE,
+                REJECT_OWNERLESS_PODS_SENTENCE as OWNED_PODS_ONLY, SERVICE_MESH_SENTENCE as MESH,
+                scenario_lines_for_add_ons as installed, volume_topology_sentence as volumes,
             },
         };
     }
@@ -453,20 +454,21 @@ pub mod scenario_actions {
     pub mod meddling {
         pub use crate::scenario::actions::manual_changes::{
             CREATE_USER_SERVICE as OWN_SERVICE, DELETE_CA_SECRET as DELETE_AUTHORITY,
-            DELETE_PVCS as DELETE_CLAIMS, FORCE_APPLY_INVALID as APPLY_MISTAKE,
-            FORCE_APPLY_ORIGINAL as REAPPLY, RECREATE_BACKUP_OBJECTS as COPY_BACKUPS,
+            DELETE_PVCS as DELETE_CLAIMS, FORCE_APPLY_INVALID_MANIFEST as APPLY_MISTAKE,
+            FORCE_APPLY_ORIGINAL_MANIFEST as REAPPLY, RECREATE_BACKUP_OBJECTS as COPY_BACKUPS,
             REMOVE_POD_QUOTA as ALLOW_PODS, SET_POD_QUOTA as FIT_PODS,
         };
     }
     #[deprecated]
     pub mod others {
         pub use crate::scenario::actions::external::{
-            ADD_EXTERNAL_MEMBERS as ADD_ELSEWHERE, APPROVE_EXTERNAL_REMOVAL as LEAVE_ELSEWHERE,
-            CREATE_ETCD_USER as CREATE_TENANT, CREATE_SECOND_CLUSTER as CREATE_BESIDE,
-            CREATE_USER_OBJECT as MAKE, DELETE_ETCD_USER as DELETE_TENANT,
-            DELETE_USER_OBJECT as GIVE_UP, JOIN_EXTERNAL_CLUSTER as JOIN_ELSEWHERE,
-            REPLACE_ISSUER_CA as ANOTHER_AUTHORITY, RUN_EXTERNAL_CLUSTER as RUN_ELSEWHERE,
-            SCALE_SECOND_CLUSTER as SCALE_BESIDE, USE_ISSUER as ISSUE,
+            ADD_EXTERNAL_MEMBERS as ADD_ELSEWHERE,
+            APPROVE_EXTERNAL_MEMBER_REMOVAL as LEAVE_ELSEWHERE, CREATE_ETCD_USER as CREATE_TENANT,
+            CREATE_SECOND_CLUSTER as CREATE_BESIDE, CREATE_UNMANAGED_OBJECT as MAKE,
+            DELETE_ETCD_USER as DELETE_TENANT, DELETE_UNMANAGED_OBJECT as GIVE_UP,
+            JOIN_EXTERNAL_CLUSTER as JOIN_ELSEWHERE, REPLACE_ISSUER_CA as ANOTHER_AUTHORITY,
+            RUN_EXTERNAL_CLUSTER as RUN_ELSEWHERE, SCALE_SECOND_CLUSTER as SCALE_BESIDE,
+            USE_ISSUER as ISSUE,
         };
     }
     #[deprecated]
@@ -546,7 +548,7 @@ pub mod worlds {
             run::{EventSink as Tell, RunOutcomeWithTrace as Ran},
         },
         worlds::{
-            PrepareOutcome as Entered, PreparedWorld as Ground, RunRequest as Request,
+            PreparedWorld as Ground, RunRequest as Request, WorldSetupOutcome as Entered,
             prepare_with_operator as enter_with, prepare_world as enter,
         },
     };
@@ -685,9 +687,9 @@ impl ProgressSpinner {
 }
 
 impl Report {
-    #[deprecated = "renamed to `effective_verdict`"]
+    #[deprecated = "renamed to `verdict_ignoring_known_failure`"]
     pub fn counted(&self) -> Verdict {
-        self.effective_verdict()
+        self.verdict_ignoring_known_failure()
     }
 
     #[deprecated = "renamed to `with_known_failure`"]
@@ -774,14 +776,24 @@ impl UntestedFault {
 }
 
 impl UserAction {
+    #[deprecated = "renamed to `version_arg`"]
+    pub fn version(&self) -> Option<crate::scenario::EtcdVersion> {
+        self.version_arg()
+    }
+
+    #[deprecated = "renamed to `number_arg`"]
+    pub fn number(&self) -> u32 {
+        self.number_arg()
+    }
+
     #[deprecated = "renamed to `is_kind`"]
     pub fn is(&self, row: &ActionDefinition) -> bool {
         self.is_kind(row)
     }
 
-    #[deprecated = "renamed to `user_object`"]
+    #[deprecated = "renamed to `user_owned_object_arg`"]
     pub fn own(&self) -> Option<UserObject> {
-        self.user_object()
+        self.user_owned_object_arg()
     }
 
     #[deprecated = "renamed to `duration_arg`"]
@@ -820,12 +832,12 @@ impl crate::scenario::actions::ActionDefinition {
         self.to_instruction()
     }
 
-    #[deprecated = "renamed to `with_args`"]
+    #[deprecated = "renamed to `to_instruction_with_args`"]
     pub fn with(
         &'static self,
         values: impl Into<Vec<crate::scenario::slot::SlotValue>>,
     ) -> crate::scenario::Instruction {
-        self.with_args(values)
+        self.to_instruction_with_args(values)
     }
 }
 

@@ -21,7 +21,7 @@ use tokio::{
 pub(crate) const EXIT_WITH_PARENT_ENV: &str = "SCENARIOS_ENDS_WITH_ITS_PARENT";
 
 /// A process killed by signal N has the shell exit code 128 + N.
-const SIGNAL_EXIT_BASE: u8 = 128;
+const SIGNAL_EXIT_CODE_OFFSET: u8 = 128;
 
 /// How long after the first stop signal further signals are ignored as duplicates.
 ///
@@ -42,7 +42,7 @@ impl StopSignal {
     /// Returns the exit code that a shell reports for a process killed by this signal.
     #[must_use]
     pub fn exit_code(self) -> u8 {
-        SIGNAL_EXIT_BASE + self as u8
+        SIGNAL_EXIT_CODE_OFFSET + self as u8
     }
 }
 

@@ -33,7 +33,7 @@ pub mod runtime {
     pub use crate::runtime::ImageSubstitute as StandIn;
     #[deprecated]
     pub use crate::runtime::{
-        OneShotExit as Ended, OneShotProcess as Errand, StartRequest as Start,
+        ContainerStartRequest as Start, OneShotExit as Ended, OneShotProcess as Errand,
     };
 }
 
@@ -182,9 +182,9 @@ impl SimWorld {
 }
 
 impl World {
-    #[deprecated = "renamed to `wait_for_crash`"]
+    #[deprecated = "renamed to `wait_for_control_plane_crash`"]
     pub async fn broken(&self) {
-        self.wait_for_crash().await
+        self.wait_for_control_plane_crash().await
     }
 
     #[deprecated = "renamed to `dial_etcd_with_tls`"]

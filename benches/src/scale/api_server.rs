@@ -78,15 +78,15 @@ impl ApiRequest {
         }
     }
 
-    fn parameter(&self, name: &str) -> &str {
+    fn query_parameter(&self, name: &str) -> &str {
         self.query.get(name).map_or("", String::as_str)
     }
 
     fn is_watch(&self) -> bool {
-        self.parameter("watch") == "true"
+        self.query_parameter("watch") == "true"
     }
 
-    fn key(&self) -> String {
+    fn store_key(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }
 
@@ -137,7 +137,7 @@ async fn respond(world: SharedWorld, request: Request<Incoming>) -> hyper::Resul
         Err(Rejection(code, reason)) => {
             let status = json!({
                 "apiVersion": "v1", "kind": "Status", "status": "Failure", "code": code.as_u16(),
-                "reason": reason, "message": format!("{reason}: {} {}", request.resource, request.key()),
+                "reason": reason, "message": format!("{reason}: {} {}", request.resource, request.store_key()),
             });
             (code, status.to_string())
         }
@@ -157,15 +157,15 @@ fn execute_request(
     let (store, resource) = (&mut world.store, request.resource.as_str());
     let object = match request.method.as_str() {
         "GET" if request.name.is_empty() => return Ok(list(store, request)),
-        "GET" => store.get(resource, &request.key()).ok_or(NOT_FOUND)?,
-        "DELETE" => store.delete(resource, &request.key()).ok_or(NOT_FOUND)?,
+        "GET" => store.get(resource, &request.store_key()).ok_or(NOT_FOUND)?,
+        "DELETE" => store.delete(resource, &request.store_key()).ok_or(NOT_FOUND)?,
         _ => {
             let sent = serde_json::from_slice::<Value>(body).ok().filter(Value::is_object);
             let sent = sent.ok_or(Rejection(StatusCode::BAD_REQUEST, "BadRequest"))?;
-            if !request.parameter("dryRun").is_empty() {
+            if !request.query_parameter("dryRun").is_empty() {
                 return Ok(sent.to_string());
             }
-            match store.get(resource, &request.key()) {
+            match store.get(resource, &request.store_key()) {
                 Some(before) => update(store, request, before, sent)?,
                 None => create(store, request, &sent)?,
             }
@@ -193,8 +193,11 @@ fn create(
         metadata["namespace"] = json!(request.namespace);
     }
     if metadata["name"].is_null() {
-        metadata["name"] =
-            json!(format!("{}{}", str_or_empty(&metadata["generateName"]), store.version()));
+        metadata["name"] = json!(format!(
+            "{}{}",
+            str_or_empty(&metadata["generateName"]),
+            store.latest_resource_version()
+        ));
     }
     if store.get(&request.resource, &object_key(&object)).is_some() {
         return Err(Rejection(StatusCode::CONFLICT, "AlreadyExists"));
@@ -241,14 +244,14 @@ fn update(
 /// Returns one page of a list response. Every page reports the resource version of the first page, so a watch that
 /// starts from that version also sees the changes made between pages.
 fn list(store: &Store, request: &ApiRequest) -> String {
-    let (prefix, current) = (request.key_prefix(), store.version().to_string());
+    let (prefix, current) = (request.key_prefix(), store.latest_resource_version().to_string());
     // The token is `VERSION:KEY`: the first page's resource version and the last key returned.
-    let token = request.parameter("continue").split_once(':');
+    let token = request.query_parameter("continue").split_once(':');
     let (version, last_key) = token.unwrap_or((current.as_str(), prefix.as_str()));
-    let limit = request.parameter("limit").parse().unwrap_or(usize::MAX);
-    let selector = request.parameter("labelSelector");
+    let limit = request.query_parameter("limit").parse().unwrap_or(usize::MAX);
+    let selector = request.query_parameter("labelSelector");
     let mut objects = store
-        .objects_after(&request.resource, last_key)
+        .objects_after_key(&request.resource, last_key)
         .take_while(|it| it.key.starts_with(&prefix))
         .filter(|it| it.matches(selector));
     let page: Vec<_> = objects.by_ref().take(limit).collect();
@@ -283,7 +286,7 @@ impl Watch {
 
     fn take_events(&mut self) -> String {
         let (world, request) = (self.world.lock(), &self.request);
-        let (prefix, selector) = (request.key_prefix(), request.parameter("labelSelector"));
+        let (prefix, selector) = (request.key_prefix(), request.query_parameter("labelSelector"));
         let mut events = Vec::new();
         for (kind, object) in world.store.changes_after(&request.resource, self.version) {
             if events.len() == EVENTS_PER_CHUNK {
@@ -303,8 +306,8 @@ impl Watch {
 
 fn watch(world: SharedWorld, request: ApiRequest) -> Body {
     let changed = world.lock().store.subscribe(&request.resource);
-    let version = request.parameter("resourceVersion").parse().unwrap_or(0);
-    let seconds = request.parameter("timeoutSeconds").parse().unwrap_or(300);
+    let version = request.query_parameter("resourceVersion").parse().unwrap_or(0);
+    let seconds = request.query_parameter("timeoutSeconds").parse().unwrap_or(300);
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let watch = Watch { world, request, version, changed, deadline };
     let chunks = stream::unfold(watch, |mut watch| async move {

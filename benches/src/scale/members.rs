@@ -108,7 +108,7 @@ struct AuthRequest {
 }
 
 type GrantsByName = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
-type CallResult<T> = Result<T, (Code, &'static str)>;
+type GrpcResult<T> = Result<T, (Code, &'static str)>;
 
 /// The TLS and auth state that the mock members of one etcd cluster share.
 #[derive(Default)]
@@ -121,7 +121,7 @@ pub(super) struct ClusterState {
 }
 
 impl ClusterState {
-    fn handle_auth_call(&mut self, method: &str, message: &[u8]) -> CallResult<Vec<Vec<u8>>> {
+    fn handle_auth_call(&mut self, method: &str, message: &[u8]) -> GrpcResult<Vec<Vec<u8>>> {
         let request = AuthRequest::decode(message);
         let AuthRequest { name, grant } =
             request.map_err(|_| (Code::Internal, "invalid request"))?;
@@ -173,7 +173,7 @@ async fn serve_connection(mut connection: TcpStream, world: SharedWorld) -> Opti
     let address = connection.local_addr().ok()?;
     let IpAddr::V4(ip) = address.ip() else { return None };
     let (cluster, ordinal) = ClusterIndex::from_pod_ip(ip)?;
-    let is_hanging = world.lock().is_hanging(cluster);
+    let is_hanging = world.lock().is_etcd_unresponsive(cluster);
     if is_hanging {
         return tokio::io::copy(&mut connection, &mut tokio::io::sink()).await.ok().map(drop);
     }
@@ -232,7 +232,7 @@ async fn respond(
     let (head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
     // Connections from before the outage must hang too.
-    let is_hanging = world.lock().is_hanging(cluster);
+    let is_hanging = world.lock().is_etcd_unresponsive(cluster);
     if is_hanging {
         pending::<()>().await;
     }
@@ -265,7 +265,7 @@ fn handle_etcd_call(
     ordinal: u32,
     method: &str,
     message: &[u8],
-) -> CallResult<Vec<u8>> {
+) -> GrpcResult<Vec<u8>> {
     let identity = cluster.identity();
     let header = Some(ResponseHeader {
         cluster_id: identity.bootstrap_cluster_id(MEMBERS_PER_CLUSTER),

@@ -26,14 +26,14 @@ use world::{ClusterIndex, SharedWorld};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
-const QUIET_PERIOD: Duration = Duration::from_secs(10);
+const MIN_TIME_WITHOUT_WRITES: Duration = Duration::from_secs(10);
 /// The longest work queue at which the operator counts as idle. The limit is not zero, because even an idle operator
 /// reconciles each cluster periodically. It queues about this many reconciles per second.
 const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
 /// How long to wait for the operator's next API write while it still has work to do. After that, the benchmark fails.
 /// The timeout is longer than the operator's longest retry backoff.
-const STALL_TIMEOUT: Duration = Duration::from_secs(90);
-const SETTLE_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
+const OPERATOR_PROGRESS_TIMEOUT: Duration = Duration::from_secs(90);
+const STARTUP_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
 /// How many spec edits are made while 10% of the clusters are unresponsive. One is sent every [`EDIT_INTERVAL`],
 /// whether or not the operator has responded to the earlier ones.
 const EDIT_COUNT: usize = 300;
@@ -126,7 +126,7 @@ impl BenchmarkRun {
     }
 
     /// Returns whether all EtcdClusters and EtcdUsers are ready, and a progress message with the counts.
-    fn readiness(&self) -> (bool, String) {
+    fn all_ready_with_summary(&self) -> (bool, String) {
         let (world, all) = (self.world.lock(), self.clusters as usize);
         let all_users = all * workloads::ETCD_USER_NAMES.len();
         let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
@@ -137,12 +137,12 @@ impl BenchmarkRun {
 
     async fn wait_until_idle(&mut self) -> Result<(), ScaleError> {
         let start = Instant::now();
-        let limit = STALL_TIMEOUT + SETTLE_TIMEOUT_PER_CLUSTER * self.clusters;
+        let limit = OPERATOR_PROGRESS_TIMEOUT + STARTUP_TIMEOUT_PER_CLUSTER * self.clusters;
         loop {
             sleep(PROGRESS_INTERVAL).await;
             self.operator.ensure_running()?;
             let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
-            let (is_ready, summary) = self.readiness();
+            let (is_ready, summary) = self.all_ready_with_summary();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
             let summary = format!(
                 "{summary}. The work queue has {queued:.0} items. The last API write was \
@@ -154,10 +154,10 @@ impl BenchmarkRun {
                  {mib:.0} MiB",
                 start.elapsed()
             );
-            if is_ready && quiet >= QUIET_PERIOD && queued <= MAX_IDLE_QUEUE_DEPTH {
+            if is_ready && quiet >= MIN_TIME_WITHOUT_WRITES && queued <= MAX_IDLE_QUEUE_DEPTH {
                 return Ok(());
             }
-            if start.elapsed() > limit || (!is_ready && quiet > STALL_TIMEOUT) {
+            if start.elapsed() > limit || (!is_ready && quiet > OPERATOR_PROGRESS_TIMEOUT) {
                 return Err(ScaleError::NotAtRest(summary));
             }
         }
@@ -173,7 +173,7 @@ impl BenchmarkRun {
         let (cpu, elapsed) =
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
         let requests = self.operator.fetch_metric_sum(REQUESTS_METRIC).await? - requests_before;
-        if let (false, summary) = self.readiness() {
+        if let (false, summary) = self.all_ready_with_summary() {
             return Err(ScaleError::NotAtRest(format!("after the idle period, {summary}")));
         }
         let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
@@ -187,21 +187,21 @@ impl BenchmarkRun {
         );
         println!("  CPU: {cores:.3} cores ({:.4} millicores per cluster)", cores * 1e3 / clusters);
         let scale = 300.0 / elapsed.as_secs_f64();
-        print_requests(requests, &self.world.lock().requests, scale, clusters);
+        print_api_request_rates(requests, &self.world.lock().requests, scale, clusters);
         Ok(())
     }
 
     async fn measure_edits_during_outage(&mut self) -> Result<(), ScaleError> {
         eprintln!("editing {EDIT_COUNT} specs while etcd is unresponsive in 10% of the clusters");
         let healthy: Vec<_> =
-            (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_in_outage()).collect();
+            (0..self.clusters).map(ClusterIndex).filter(|it| !it.is_outage_target()).collect();
         workloads::start_outage(&mut self.world.lock(), self.clusters);
         let mut ticks = interval(EDIT_INTERVAL);
         for edit in 0..EDIT_COUNT {
             ticks.tick().await;
             self.world.lock().edit_spec(healthy[edit * EDITED_CLUSTER_INDEX_STEP % healthy.len()]);
         }
-        let deadline = Instant::now() + STALL_TIMEOUT;
+        let deadline = Instant::now() + OPERATOR_PROGRESS_TIMEOUT;
         loop {
             ticks.tick().await;
             self.operator.ensure_running()?;
@@ -218,7 +218,7 @@ impl BenchmarkRun {
         latencies.sort_unstable();
         let [p50, p99, max] =
             [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
-        let (_, summary) = self.readiness();
+        let (_, summary) = self.all_ready_with_summary();
         println!(
             "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
              unresponsive. Time from an edit to the operator's first API write:"
@@ -236,7 +236,9 @@ impl BenchmarkRun {
     fn print_diagnostics(&self) {
         let world = self.world.lock();
         for resource in ["etcdclusters", "etcdusers"] {
-            if let Some(object) = world.store.objects_after(resource, "").find(|it| !it.is_ready) {
+            if let Some(object) =
+                world.store.objects_after_key(resource, "").find(|it| !it.is_ready)
+            {
                 eprintln!("status of {resource} {}: {:#}", object.key, object.parse()["status"]);
             }
         }
@@ -247,7 +249,7 @@ impl BenchmarkRun {
 
 /// Prints how many API requests the idle operator makes per five minutes. `total` is the request count from the
 /// operator's metrics. `five_minute_factor` is five minutes divided by the length of the measurement.
-fn print_requests(
+fn print_api_request_rates(
     total: f64,
     by_kind: &BTreeMap<String, u64>,
     five_minute_factor: f64,

@@ -25,7 +25,7 @@ use crate::{
     served::{KillOnDrop, fetch_metrics},
 };
 
-const LOOPBACK_INDEX: u32 = 1;
+const LOOPBACK_INTERFACE_INDEX: u32 = 1;
 const LOG_FILE: &str = "operator.log";
 const LOG_TAIL_LINES: usize = 30;
 
@@ -39,7 +39,7 @@ pub(super) fn enter_network_namespace() -> io::Result<()> {
     Builder::new_current_thread().enable_io().build()?.block_on(async {
         let (connection, netlink, _) = rtnetlink::new_connection()?;
         tokio::spawn(connection);
-        let loopback = LinkUnspec::new_with_index(LOOPBACK_INDEX).up().build();
+        let loopback = LinkUnspec::new_with_index(LOOPBACK_INTERFACE_INDEX).up().build();
         netlink.link().set(loopback).execute().await.map_err(io::Error::other)
     })
 }

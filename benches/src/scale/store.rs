@@ -82,7 +82,7 @@ fn is_ready(object: &Value) -> bool {
 pub(super) type WatchEvent = (&'static str, Arc<StoredObject>);
 
 #[derive(Default)]
-struct Collection {
+struct ResourceCollection {
     objects: BTreeMap<String, Arc<StoredObject>>,
     log: Vec<WatchEvent>,
     changed: watch::Sender<()>,
@@ -91,12 +91,12 @@ struct Collection {
 /// All objects, by the plural name of their resource.
 #[derive(Default)]
 pub(super) struct Store {
-    resources: BTreeMap<String, Collection>,
+    resources: BTreeMap<String, ResourceCollection>,
     version: u64,
 }
 
 impl Store {
-    pub(super) fn version(&self) -> u64 {
+    pub(super) fn latest_resource_version(&self) -> u64 {
         self.version
     }
 
@@ -105,7 +105,7 @@ impl Store {
     }
 
     /// Returns the objects whose keys sort after `key`.
-    pub(super) fn objects_after(
+    pub(super) fn objects_after_key(
         &self,
         resource: &str,
         key: &str,
@@ -148,7 +148,7 @@ impl Store {
     }
 
     pub(super) fn changes_after(&self, resource: &str, version: u64) -> &[WatchEvent] {
-        let Some(Collection { log, .. }) = self.resources.get(resource) else { return &[] };
+        let Some(ResourceCollection { log, .. }) = self.resources.get(resource) else { return &[] };
         &log[log.partition_point(|(_, object)| object.version <= version)..]
     }
 

@@ -79,8 +79,8 @@ fn build_member_pvc(identity: &ClusterIdentity, ordinal: u32) -> Value {
 pub(super) fn sync_stateful_set(world: &mut World, changed_key: &str) {
     let name = changed_key.split_once('/').map(|(_, name)| name);
     let Some(cluster) = name.and_then(ClusterIndex::from_object_name) else { return };
-    let Some(stored) = world.store.get("statefulsets", &cluster.key()) else { return };
-    let (mut set, is_ready) = (stored.parse(), !world.is_hanging(cluster));
+    let Some(stored) = world.store.get("statefulsets", &cluster.store_key()) else { return };
+    let (mut set, is_ready) = (stored.parse(), !world.is_etcd_unresponsive(cluster));
     for ordinal in 0..MEMBERS_PER_CLUSTER {
         if world.store.get("pods", &format!("{}-{ordinal}", stored.key)).is_none() {
             let mut pod = pod_from_template(&set, cluster, ordinal);
@@ -155,7 +155,10 @@ fn set_readiness(pod: &mut Value, is_ready: bool) {
 /// Starts an outage in 10% of the clusters: their etcd members stop responding, and their pods become unready.
 pub(super) fn start_outage(world: &mut World, clusters: u32) {
     world.has_outage = true;
-    for key in (0..clusters).map(ClusterIndex).filter(|it| it.is_in_outage()).map(ClusterIndex::key)
+    for key in (0..clusters)
+        .map(ClusterIndex)
+        .filter(|it| it.is_outage_target())
+        .map(ClusterIndex::store_key)
     {
         for ordinal in 0..MEMBERS_PER_CLUSTER {
             let Some(stored) = world.store.get("pods", &format!("{key}-{ordinal}")) else {

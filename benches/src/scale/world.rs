@@ -45,13 +45,13 @@ impl ClusterIndex {
     }
 
     /// Returns the store key of the EtcdCluster and of its StatefulSet.
-    pub(super) fn key(self) -> String {
+    pub(super) fn store_key(self) -> String {
         let ClusterIdentity { namespace, name, .. } = self.identity();
         format!("{namespace}/{name}")
     }
 
     /// Whether this is one of the 10% of clusters (two per namespace) that the benchmark makes unresponsive.
-    pub(super) fn is_in_outage(self) -> bool {
+    pub(super) fn is_outage_target(self) -> bool {
         self.0.is_multiple_of(10)
     }
 }
@@ -73,8 +73,8 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn is_hanging(&self, cluster: ClusterIndex) -> bool {
-        self.has_outage && cluster.is_in_outage()
+    pub(super) fn is_etcd_unresponsive(&self, cluster: ClusterIndex) -> bool {
+        self.has_outage && cluster.is_outage_target()
     }
 
     pub(super) fn record_request(&mut self, verb: &str, resource: &str, name: &str) {
@@ -90,7 +90,7 @@ impl World {
 
     /// Makes a spec edit that restarts no member: it changes an annotation of the client Service.
     pub(super) fn edit_spec(&mut self, cluster: ClusterIndex) {
-        let Some(stored) = self.store.get("etcdclusters", &cluster.key()) else { return };
+        let Some(stored) = self.store.get("etcdclusters", &cluster.store_key()) else { return };
         let mut object = stored.parse();
         let generation = object["metadata"]["generation"].as_u64().unwrap_or_default() + 1;
         object["metadata"]["generation"] = json!(generation);
@@ -101,6 +101,6 @@ impl World {
     }
 
     pub(super) fn count_ready(&self, resource: &str) -> usize {
-        self.store.objects_after(resource, "").filter(|it| it.is_ready).count()
+        self.store.objects_after_key(resource, "").filter(|it| it.is_ready).count()
     }
 }

@@ -188,8 +188,8 @@ fn intercept_calls_during_fault(
 ) -> WorldResult {
     let interceptor = Arc::clone(fault.interceptor()?);
     let trace = fault.world.kubernetes().map(|kubernetes| kubernetes.trace().clone());
-    let number = interceptor.add_rule(rule, trace);
-    fault.add_undo(move || interceptor.remove_rule(number));
+    let number = interceptor.add_fault_rule(rule, trace);
+    fault.add_undo(move || interceptor.remove_fault_rule(number));
     Ok(())
 }
 

@@ -40,7 +40,9 @@ use simulator::determinism::Seed;
 pub use self::{injector::FaultInjector, nodes::node_zones};
 use crate::{
     Observation, Span,
-    targeting::{DamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOccurrence, OperatorCall},
+    targeting::{
+        DamageKind, FaultTarget, FaultTrigger, FaultVictim, NthOperatorCall, OperatorCall,
+    },
     world::{ActiveFault, World, WorldResult},
 };
 
@@ -120,12 +122,12 @@ impl FaultDefinition {
     /// reworded, the name still comes from the previous syntax.
     #[must_use]
     pub fn name(&self) -> String {
-        let name = self.older_or_current_syntax().replace("its <nth> <call>", "a call");
+        let name = self.original_syntax().replace("its <nth> <call>", "a call");
         let name = name.split(" <").next().unwrap_or_default();
         name.trim_end_matches(" for").to_owned()
     }
 
-    fn older_or_current_syntax(&self) -> &'static str {
+    fn original_syntax(&self) -> &'static str {
         self.older_words.unwrap_or(self.words)
     }
 
@@ -246,7 +248,7 @@ impl Fault {
         Self { delay, ..self }
     }
 
-    pub fn with_factor(self, factor: u32) -> Self {
+    pub fn with_traffic_factor(self, factor: u32) -> Self {
         Self { factor, ..self }
     }
 
@@ -300,17 +302,14 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;
-        let words = if f.alternate() {
-            self.definition.older_or_current_syntax()
-        } else {
-            self.definition.words
-        };
+        let words =
+            if f.alternate() { self.definition.original_syntax() } else { self.definition.words };
         let text = words.replace("<member>", &self.target.to_string());
         let text = text.replace("<duration>", &self.lasts.to_string());
         let text = text.replace("<peer>", &self.peer.to_string());
         let text = text.replace("<delay>", &self.delay.to_string());
         let text = text.replace("<factor>", &self.factor.to_string());
-        let text = text.replace("<nth>", &NthOccurrence(nth).to_string());
+        let text = text.replace("<nth>", &NthOperatorCall(nth).to_string());
         f.write_str(&text.replace("<call>", &call.to_string()))
     }
 }

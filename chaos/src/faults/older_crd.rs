@@ -148,13 +148,13 @@ async fn apply_crd(kube: &Client, crd: &DynamicObject) -> WorldResult {
     patched.map(drop).map_err(|error| kubernetes_error("apply the CRD", error))
 }
 
-fn pruned_fields(revision: u32) -> impl Iterator<Item = &'static str> {
+fn fields_missing_from_revision(revision: u32) -> impl Iterator<Item = &'static str> {
     let later = PRUNED_FIELDS_BY_REVISION.into_iter().filter(move |(last, _)| *last >= revision);
     later.flat_map(|(_, fields)| fields.iter().copied())
 }
 
 fn downgrade_schema(schema: &mut Value, revision: u32) {
-    for field in pruned_fields(revision) {
+    for field in fields_missing_from_revision(revision) {
         let Some((path, name)) = field.rsplit_once('.') else { continue };
         // The parent is missing if this revision lacks it too.
         let parent = path.split('.').try_fold(&mut *schema, |schema, name| {
@@ -178,7 +178,8 @@ async fn restore_pruned_fields(
 ) -> WorldResult {
     for cluster in list_clusters(kube, namespace).await? {
         let earlier = before.iter().find(|it| it.uid() == cluster.uid());
-        let patch = earlier.and_then(|it| pruned_fields_patch(&it.data, &cluster.data, revision));
+        let patch = earlier
+            .and_then(|it| patch_to_restore_pruned_fields(&it.data, &cluster.data, revision));
         let Some(patch) = patch.map(Patch::Merge) else { continue };
         let (name, params) = (cluster.name_any(), PatchParams::default());
         let patched = cluster_api(kube, namespace).patch(&name, &params, &patch).await;
@@ -191,9 +192,9 @@ async fn restore_pruned_fields(
 
 /// Returns a merge patch that restores the spec fields that `current` lost while CRD `revision` was installed. The
 /// values are copied from `before`. Returns `None` if there is nothing to restore.
-fn pruned_fields_patch(before: &Value, current: &Value, revision: u32) -> Option<Value> {
+fn patch_to_restore_pruned_fields(before: &Value, current: &Value, revision: u32) -> Option<Value> {
     let mut patch = Value::Null;
-    for field in pruned_fields(revision).filter(|field| field.starts_with("spec.")) {
+    for field in fields_missing_from_revision(revision).filter(|field| field.starts_with("spec.")) {
         let pointer = format!("/{}", field.replace('.', "/"));
         // A missing parent is restored as a whole if it was pruned. Otherwise the user removed it.
         let has_parent =
@@ -221,7 +222,7 @@ mod tests {
         let current = current_schema();
         let mut oldest = current.clone();
         downgrade_schema(&mut oldest, PRUNED_FIELDS_BY_REVISION[0].0);
-        for field in pruned_fields(0) {
+        for field in fields_missing_from_revision(0) {
             let pointer = format!("/properties/{}", field.replace('.', "/properties/"));
             let pointer = pointer.replace("/members/", "/members/items/");
             assert!(current.pointer(&pointer).is_some(), "{field}");
@@ -252,10 +253,10 @@ mod tests {
     fn a_nested_field_is_pruned_and_is_restored_only_into_its_parent() {
         let before = json!({"spec": {"tls": {"issuerRef": {"name": "a"}}}});
         let now = json!({"spec": {"tls": {}}});
-        assert_eq!(pruned_fields_patch(&before, &now, 8), Some(before.clone()));
-        assert_eq!(pruned_fields_patch(&before, &now, 10), None);
-        assert_eq!(pruned_fields_patch(&before, &json!({"spec": {}}), 8), None);
-        assert_eq!(pruned_fields_patch(&before, &json!({"spec": {}}), 7), Some(before));
+        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 8), Some(before.clone()));
+        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 10), None);
+        assert_eq!(patch_to_restore_pruned_fields(&before, &json!({"spec": {}}), 8), None);
+        assert_eq!(patch_to_restore_pruned_fields(&before, &json!({"spec": {}}), 7), Some(before));
     }
 
     #[test]
@@ -263,8 +264,8 @@ mod tests {
         let before = json!({"spec": {"size": 3, "tls": {}, "options": {"flags": {"a": "b"}}}});
         let now = json!({"spec": {"options": {}}});
         let flags = json!({"spec": {"options": {"flags": {"a": "b"}}}});
-        assert_eq!(pruned_fields_patch(&before, &now, 13), Some(flags));
-        assert_eq!(pruned_fields_patch(&before, &now, 15), None);
-        assert_eq!(pruned_fields_patch(&before, &before, 4), None);
+        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 13), Some(flags));
+        assert_eq!(patch_to_restore_pruned_fields(&before, &now, 15), None);
+        assert_eq!(patch_to_restore_pruned_fields(&before, &before, 4), None);
     }
 }

@@ -12,7 +12,7 @@ use super::{
     ready_future,
 };
 use crate::{
-    targeting::CallTiming,
+    targeting::OperatorKillTiming,
     world::{ActiveFault, WorldResult, operator_kill_coverage_key, unsupported_error},
 };
 
@@ -66,8 +66,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "kill the operator before its <nth> <call>",
         cause: "kills the operator just before the given call, so the call is never sent. This \
                 simulates a crash partway through a sequence of writes",
-        meets: |call| Some(operator_kill_coverage_key(CallTiming::Before, call)),
-        begin: |it| ready_future(schedule_operator_kill(it, CallTiming::Before)),
+        meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::Before, call)),
+        begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
     },
     // The call takes effect, but the operator never sees the response.
@@ -75,8 +75,8 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         words: "kill the operator after its <nth> <call>",
         cause: "lets the given call take effect, then kills the operator before the response \
                 arrives. This simulates a crash partway through a sequence of writes",
-        meets: |call| Some(operator_kill_coverage_key(CallTiming::After, call)),
-        begin: |it| ready_future(schedule_operator_kill(it, CallTiming::After)),
+        meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::After, call)),
+        begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS
     },
 ];
@@ -102,7 +102,7 @@ pub(super) fn kill_and_remove_host(net: &Arc<dyn Net>, host: HostId) {
     });
 }
 
-fn schedule_operator_kill(fault: &ActiveFault, timing: CallTiming) -> WorldResult {
+fn schedule_operator_kill(fault: &ActiveFault, timing: OperatorKillTiming) -> WorldResult {
     let (interceptor, (nth, call)) = (Arc::clone(fault.interceptor()?), fault.call);
     interceptor.schedule_operator_kill(timing, nth, call);
     fault.add_undo(move || interceptor.cancel_operator_kills());

@@ -61,18 +61,18 @@ fn rewrite_body(call: &OutgoingCall, direction: RewriteDirection, body: &[u8]) -
     let mut json: Value = serde_json::from_slice(body).ok()?;
     // A list has `items`, a watch event has `object`, and any other body is the object itself.
     if let Some(items) = json.get_mut("items").and_then(Value::as_array_mut) {
-        items.iter_mut().for_each(|object| rewrite_object(object, direction));
+        items.iter_mut().for_each(|object| disguise_operator_version(object, direction));
     } else if let Some(object) = json.get_mut("object") {
-        rewrite_object(object, direction);
+        disguise_operator_version(object, direction);
     } else {
-        rewrite_object(&mut json, direction);
+        disguise_operator_version(&mut json, direction);
     }
     Some(json.to_string().into())
 }
 
 /// Rewrites a pod or StatefulSet that the second operator sends or receives. A sent object is changed to look like the
 /// work of an older version. A received object gets the opposite change.
-fn rewrite_object(object: &mut Value, direction: RewriteDirection) {
+fn disguise_operator_version(object: &mut Value, direction: RewriteDirection) {
     let step = match direction {
         RewriteDirection::Written => 1,
         RewriteDirection::Read => -1,

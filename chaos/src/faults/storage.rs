@@ -72,11 +72,11 @@ fn can_roll_back(world: &dyn World, observed: &Observation, victim: &FaultVictim
     let peers = copies.iter().filter(|(is_victim, ..)| !is_victim);
     let complete =
         peers.filter(|(_, disk, _)| newest.is_some_and(|entry| disk.contains_entry(entry)));
-    complete.count() > voters.len() / 2 && !pods.volume_snapshots(victim).is_empty()
+    complete.count() > voters.len() / 2 && !pods.disk_and_snapshot_pairs(victim).is_empty()
 }
 
 async fn roll_back_volume(fault: &ActiveFault) -> WorldResult {
-    let snapshots = fault.pods()?.volume_snapshots(&fault.victim);
+    let snapshots = fault.pods()?.disk_and_snapshot_pairs(&fault.victim);
     fault.world.kill(fault).await?;
     if let Some((disk, snapshot)) = snapshots.choose(&mut fault.seed.stream("snapshot")) {
         disk.roll_back_to(snapshot);

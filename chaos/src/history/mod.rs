@@ -158,7 +158,7 @@ impl History {
     /// Counts the writes, reads and connection attempts that failed at or after `from`. Only clients that write their
     /// own keys are counted, not those that share keys.
     #[must_use]
-    pub fn failed_requests_since(&self, from: Duration) -> usize {
+    pub fn count_failed_requests_since(&self, from: Duration) -> usize {
         let puts = self.puts.iter().filter(|put| put.acknowledged.is_none()).map(|put| &put.ended);
         puts.chain(&self.read_and_connect_failures).filter(|at| **at >= from).count()
     }
@@ -185,7 +185,7 @@ impl History {
     /// Runs every check on the history, with this budget for the linearizability search.
     #[must_use]
     pub fn check_with_budget(&self, budget: SearchBudget) -> CheckResults {
-        let searched = linearizable::verify(&self.operations(), budget);
+        let searched = linearizable::check_operations_with_budget(&self.operations(), budget);
         let mut violations = value_origin::check(self);
         violations.extend(real_time::check(self));
         violations.extend(lost_write::check(self));

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use super::{CheckResults, History, RecordedPut, UndecidedCheck};
+pub use crate::compat::history_watch_delivery::*;
 use crate::{Violation, traffic::ReceivedWrites};
 
 const RULE_NAME: &str = "watches deliver every write";
@@ -18,12 +19,16 @@ pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The longest gap between two acknowledged writes that is considered normal. Any time beyond it is treated as a
 /// cluster outage. Watchers may be unable to connect then, so outages do not count towards [`WATCH_DELIVERY_TIMEOUT`].
-const MAX_COUNTED_WRITE_GAP: Duration = Duration::from_secs(10);
+const WRITE_GAP_OUTAGE_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.
 /// The result is "undecided" if a write should have arrived by `now` but the client never managed to start its watch.
 #[must_use]
-pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> CheckResults {
+pub fn check_watch_delivery(
+    history: &History,
+    received: &ReceivedWrites,
+    now: Duration,
+) -> CheckResults {
     let mut findings = CheckResults::default();
     match last_write_due_for_delivery(history, now) {
         None => {}
@@ -34,9 +39,11 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
                   read, so its watch never started"
                 .to_owned(),
         }),
-        Some(put) => {
-            findings.violations.extend(check(history, received, put.ended + WATCH_DELIVERY_TIMEOUT))
-        }
+        Some(put) => findings.violations.extend(find_undelivered_write(
+            history,
+            received,
+            put.ended + WATCH_DELIVERY_TIMEOUT,
+        )),
     }
     findings
 }
@@ -46,7 +53,7 @@ pub fn verify(history: &History, received: &ReceivedWrites, now: Duration) -> Ch
 fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
-        served += later.saturating_sub(put.ended).min(MAX_COUNTED_WRITE_GAP);
+        served += later.saturating_sub(put.ended).min(WRITE_GAP_OUTAGE_THRESHOLD);
         later = put.ended;
         served >= WATCH_DELIVERY_TIMEOUT
     })
@@ -58,13 +65,19 @@ fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&Reco
 pub fn is_watcher_behind(history: &History, received: &ReceivedWrites, until: Duration) -> bool {
     match received.since {
         None => history.acknowledged_puts().next().is_some(),
-        Some(_) => check(history, received, until + WATCH_DELIVERY_TIMEOUT).is_some(),
+        Some(_) => {
+            find_undelivered_write(history, received, until + WATCH_DELIVERY_TIMEOUT).is_some()
+        }
     }
 }
 
 /// Returns a violation for the first write that the watcher has not received within [`WATCH_DELIVERY_TIMEOUT`].
 #[must_use]
-pub fn check(history: &History, received: &ReceivedWrites, now: Duration) -> Option<Violation> {
+pub fn find_undelivered_write(
+    history: &History,
+    received: &ReceivedWrites,
+    now: Duration,
+) -> Option<Violation> {
     let since = received.since?;
     // Writes that began before the watch may have been covered by the watcher's initial read.
     let is_due =
@@ -92,16 +105,28 @@ mod tests {
         let mut received =
             ReceivedWrites { since: Some(Duration::from_millis(5)), ..ReceivedWrites::default() };
         let late = Duration::from_secs(90);
-        assert_eq!(check(&history, &received, WATCH_DELIVERY_TIMEOUT), None, "not due yet");
-        let violation = check(&history, &received, late).expect("a violation");
+        assert_eq!(
+            find_undelivered_write(&history, &received, WATCH_DELIVERY_TIMEOUT),
+            None,
+            "not due yet"
+        );
+        let violation = find_undelivered_write(&history, &received, late).expect("a violation");
         assert!(violation.evidence.contains("revision 4"), "{violation:?}");
         received.since = Some(Duration::from_millis(6));
-        assert_eq!(check(&history, &received, late), None, "the write began before the watch");
+        assert_eq!(
+            find_undelivered_write(&history, &received, late),
+            None,
+            "the write began before the watch"
+        );
         received.since = Some(Duration::from_millis(5));
         received.values.insert(("a".to_owned(), "x".to_owned()));
-        assert_eq!(check(&history, &received, late), None);
+        assert_eq!(find_undelivered_write(&history, &received, late), None);
         received = ReceivedWrites::default();
-        assert_eq!(check(&history, &received, late), None, "no client is watching");
+        assert_eq!(
+            find_undelivered_write(&history, &received, late),
+            None,
+            "no client is watching"
+        );
     }
 
     /// Returns a history with one acknowledged write at each of these times, in seconds.
@@ -116,7 +141,7 @@ mod tests {
         let deaf = ReceivedWrites { since: Some(Duration::ZERO), ..ReceivedWrites::default() };
         let violations = |end| {
             let history = writes_at((0..5).chain(900..end));
-            verify(&history, &deaf, Duration::from_secs(end)).violations.len()
+            check_watch_delivery(&history, &deaf, Duration::from_secs(end)).violations.len()
         };
         assert_eq!([violations(900), violations(930), violations(950)], [0, 0, 1]);
     }
@@ -124,7 +149,7 @@ mod tests {
     #[test]
     fn a_watcher_that_never_started_leaves_the_check_undecided() {
         let (history, now) = (writes_at(0..70), Duration::from_secs(70));
-        let findings = verify(&history, &ReceivedWrites::default(), now);
+        let findings = check_watch_delivery(&history, &ReceivedWrites::default(), now);
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
         assert!(is_watcher_behind(&history, &ReceivedWrites::default(), now));
     }

@@ -40,7 +40,7 @@ pub fn format_error_chain(error: &dyn std::error::Error) -> String {
         if let Some(status) = boxed.or_else(|| cause.downcast_ref()) {
             // kube's text for a rejection includes the Debug output of the whole response.
             let verbose = kube::Error::Api(Box::new(status.clone())).to_string();
-            cause_text = server_message(status);
+            cause_text = api_server_error_message(status);
             text = text.replace(&verbose, &cause_text);
         }
         // Many libraries repeat the cause in their own text.
@@ -52,7 +52,7 @@ pub fn format_error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-fn server_message(status: &Status) -> String {
+fn api_server_error_message(status: &Status) -> String {
     if status.message.is_empty() {
         return format!("the API server answered with status {}", status.code);
     }

@@ -13,13 +13,13 @@ use crate::Observation;
 pub const QUORUM_LOSS_REPORT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
-pub struct AvailableIsAccurate {
+pub struct AvailableConditionIsAccurate {
     claim: GracePeriodTimer,
     /// The EtcdCluster's UID, and the number of voters in the last member list seen for that cluster.
     voters: Option<(String, usize)>,
 }
 
-impl Invariant for AvailableIsAccurate {
+impl Invariant for AvailableConditionIsAccurate {
     fn name(&self) -> &'static str {
         "a cluster without quorum is not called available"
     }
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn available_long_after_quorum_loss_is_a_violation() {
-        let mut rule = AvailableIsAccurate::default();
+        let mut rule = AvailableConditionIsAccurate::default();
         assert_eq!(rule.judge(&reported_available(1, &[1, 2, 3])), None);
         assert_eq!(rule.judge(&reported_available(2, &[1])), None);
         assert_eq!(rule.judge(&reported_available(20, &[1])), None);
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn no_responding_member_counts_as_quorum_loss() {
-        let mut rule = AvailableIsAccurate::default();
+        let mut rule = AvailableConditionIsAccurate::default();
         assert_eq!(rule.judge(&reported_available(1, &[1, 2, 3])), None);
         assert_eq!(rule.judge(&reported_available(2, &[])), None);
         assert!(rule.judge(&reported_available(30, &[])).is_some());
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn a_quorum_that_comes_back_in_time_is_fine() {
-        let mut rule = AvailableIsAccurate::default();
+        let mut rule = AvailableConditionIsAccurate::default();
         for (at, running) in [(1, &[1][..]), (15, &[1, 2]), (30, &[1])] {
             assert_eq!(rule.judge(&reported_available(at, running)), None);
         }
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_serves_no_clients_counts_for_the_quorum() {
-        let mut rule = AvailableIsAccurate::default();
+        let mut rule = AvailableConditionIsAccurate::default();
         for at in [1, 30] {
             assert_eq!(rule.judge(&reported_available(at, &[2])), None);
         }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How long an EtcdBackup object may still exist after retention has deleted its backup from the store.
-const PRUNED_BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
+const MISSING_BACKUP_GRACE_PERIOD: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
 pub struct BackupsMatchMetadata {
@@ -115,7 +115,8 @@ impl BackupsMatchMetadata {
                 required.cluster, required.revision
             ));
         }
-        if let Some(other) = backup.of_cluster.and_then(|of| self.find_replacing_cluster(of, has)) {
+        if let Some(other) = backup.of_cluster.and_then(|of| self.find_restored_cluster_id(of, has))
+        {
             return Some(format!(
                 "EtcdBackup {name} was taken too late. It should hold the data of cluster {:x} \
                  from before the restore, but holds revision {has} of the restored cluster \
@@ -127,7 +128,7 @@ impl BackupsMatchMetadata {
     }
 
     /// Returns the ID of the restored cluster if `revision` dates from after a restore of cluster `old_id`.
-    fn find_replacing_cluster(&self, old_id: u64, revision: i64) -> Option<u64> {
+    fn find_restored_cluster_id(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);
         // A restore bumps the revision, so a restored cluster starts above the old cluster's highest revision.
@@ -147,7 +148,7 @@ impl BackupsMatchMetadata {
         }
         let name = &backup.name;
         let since = *self.missing_since.entry(backup.uid.clone()).or_insert(now);
-        (now - since > PRUNED_BACKUP_TIMEOUT).then(|| {
+        (now - since > MISSING_BACKUP_GRACE_PERIOD).then(|| {
             format!("EtcdBackup {name} is reported as complete, but is missing from its store")
         })
     }

@@ -17,7 +17,7 @@ use crate::{
 
 /// How long the operator may take to notice a lost disk or a new desired cluster size. Until then, it may still carry
 /// out an action that it planned before the change.
-const STALE_PLAN_GRACE_PERIOD: Duration = Duration::from_secs(2);
+const OPERATOR_REACTION_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 pub struct DataCopiesAreKept;
 
@@ -33,11 +33,14 @@ impl Invariant for DataCopiesAreKept {
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         let mut calls = observed.destructive_calls.iter();
-        calls.find_map(|record| check_call_keeps_copies(record, observed))
+        calls.find_map(|record| check_enough_data_copies_remain(record, observed))
     }
 }
 
-fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> Option<String> {
+fn check_enough_data_copies_remain(
+    record: &DestructiveCall,
+    observed: &Observation,
+) -> Option<String> {
     let (wanted, destroyed) = (record.before.wanted?, observed.destroyed);
     let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
@@ -55,7 +58,7 @@ fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> 
     let dropped: BTreeSet<u64> = match &record.act {
         CallEffect::RemovesMember(id) => BTreeSet::from([*id]),
         CallEffect::DropsVolumes(claims) => {
-            record.before.data_on_claims(claims).map(|(_, data)| data.member).collect()
+            record.before.member_data_on_pvcs(claims).map(|(_, data)| data.member).collect()
         }
         CallEffect::BeginsAnew | CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {
             return None;
@@ -66,12 +69,13 @@ fn check_call_keeps_copies(record: &DestructiveCall, observed: &Observation) -> 
         0 => before,
         wanted => before.min(wanted as usize),
     };
-    let just_resized =
-        observed.resized.filter(|(at, _)| record.at.saturating_sub(*at) < STALE_PLAN_GRACE_PERIOD);
+    let just_resized = observed
+        .resized
+        .filter(|(at, _)| record.at.saturating_sub(*at) < OPERATOR_REACTION_GRACE_PERIOD);
     let needed_before_resize = just_resized.map(|(_, size)| needed_for(size));
     let needed = needed_before_resize.unwrap_or(before).min(needed_for(wanted));
     let just_lost = destroyed.and_then(|at| record.at.checked_sub(at));
-    let unnoticed = usize::from(just_lost.is_some_and(|age| age < STALE_PLAN_GRACE_PERIOD));
+    let unnoticed = usize::from(just_lost.is_some_and(|age| age < OPERATOR_REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
             "the operator's call {} reduced the copies of the data from {before} to {after} (one \
@@ -110,7 +114,7 @@ mod tests {
             observed.destructive_calls[0].at.checked_sub(Duration::from_millis(100));
         assert_eq!(DataCopiesAreKept.judge(&observed), None);
         observed.destroyed = Some(Duration::ZERO);
-        observed.destructive_calls[0].at = STALE_PLAN_GRACE_PERIOD;
+        observed.destructive_calls[0].at = OPERATOR_REACTION_GRACE_PERIOD;
         assert!(DataCopiesAreKept.judge(&observed).is_some());
     }
 

@@ -17,7 +17,7 @@ use crate::{Observation, destructive_call::CallEffect};
 
 /// The last part of the annotation key `etcd.etcd.io/remove-members`. In that annotation, the user lists the external
 /// members that the operator may remove.
-const REMOVE_MEMBERS_SUFFIX: &str = "remove-members";
+const REMOVE_MEMBERS_ANNOTATION_SUFFIX: &str = "remove-members";
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
@@ -47,7 +47,8 @@ impl Invariant for ExternalMembersKeepMajority {
             return None;
         }
         let annotations = observed.resource.iter().flat_map(|resource| &resource.annotations);
-        let approvals = annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_SUFFIX));
+        let approvals =
+            annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION_SUFFIX));
         let approvals: Vec<&String> = approvals.map(|(_, value)| value).collect();
         let is_named = |id: &u64| approvals.iter().any(|value| value.contains(&format!("{id:x}")));
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {

@@ -24,7 +24,7 @@ pub(super) struct MembershipTracker {
 impl MembershipTracker {
     /// Returns a member list from `observed` that is at least as new as the list returned last time. Returns `None` if
     /// every list might be older.
-    pub(super) fn pick_next_member_list<'a>(
+    pub(super) fn pick_non_stale_member_list<'a>(
         &mut self,
         observed: &'a Observation,
     ) -> Option<&'a MemberList> {
@@ -59,7 +59,7 @@ mod tests {
 
     /// Returns the length of the next list that `tracker` accepts.
     fn next_len(tracker: &mut MembershipTracker, observed: &Observation) -> Option<usize> {
-        tracker.pick_next_member_list(observed).map(|list| list.members.len())
+        tracker.pick_non_stale_member_list(observed).map(|list| list.members.len())
     }
 
     #[test]

@@ -96,11 +96,11 @@ impl GracePeriodTimer {
             return None;
         }
         self.is_reported = true;
-        Some(describe_duration(since, now, grace_period))
+        Some(describe_exceeded_grace_period(since, now, grace_period))
     }
 }
 
-fn describe_duration(from: Duration, to: Duration, allowed: Duration) -> String {
+fn describe_exceeded_grace_period(from: Duration, to: Duration, allowed: Duration) -> String {
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
     format!(
@@ -139,20 +139,20 @@ impl Default for InvariantMonitor {
     fn default() -> Self {
         let invariants: Vec<Box<dyn Invariant>> = vec![
             Box::new(ready_count_is_accurate::ReadyCountIsAccurate::default()),
-            Box::new(available_is_accurate::AvailableIsAccurate::default()),
+            Box::new(available_is_accurate::AvailableConditionIsAccurate::default()),
             Box::new(deletes_by_uid::DeletesByUid),
             Box::new(no_write_storm::NoWriteStorm),
             Box::new(single_cluster_id::SingleClusterId::default()),
-            Box::new(one_membership_change::OneMembershipChange),
+            Box::new(one_membership_change::OneMembershipChangeAtATime),
             Box::new(removed_stays_removed::RemovedStaysRemoved::default()),
             Box::new(quorum_is_kept::QuorumIsKept::default()),
             Box::new(copies_are_kept::DataCopiesAreKept),
             Box::new(unique_data_is_kept::UniqueDataIsKept::default()),
-            Box::new(no_empty_successor::NoEmptyReplacement::default()),
+            Box::new(no_empty_successor::ClusterIsNotRecreatedEmpty::default()),
             Box::new(pause_is_respected::PauseIsRespected::default()),
             Box::new(external_members_keep_majority::ExternalMembersKeepMajority::default()),
             Box::new(unowned_objects_untouched::UnownedObjectsUntouched),
-            Box::new(neighbours_are_isolated::NeighboursAreIsolated::default()),
+            Box::new(neighbours_are_isolated::NamespacesAreIsolated::default()),
             Box::new(services_select_only_members::ServicesSelectOnlyMembers),
             Box::new(backups_are_complete::BackupsAreComplete),
             Box::new(backups_match_metadata::BackupsMatchMetadata::default()),

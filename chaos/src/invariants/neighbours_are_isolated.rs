@@ -16,11 +16,11 @@ use super::Invariant;
 use crate::{Observation, observation::ForbiddenBehavior, world::NEIGHBOUR_NAMESPACE};
 
 #[derive(Default)]
-pub struct NeighboursAreIsolated {
+pub struct NamespacesAreIsolated {
     has_consented: bool,
 }
 
-impl Invariant for NeighboursAreIsolated {
+impl Invariant for NamespacesAreIsolated {
     fn name(&self) -> &'static str {
         "neighbours do not change the cluster"
     }
@@ -81,7 +81,7 @@ mod tests {
             let mut observed = observe_write(CallDestination::Etcd, "MemberAdd", "/", url);
             let annotations = &mut observed.resource.as_mut().expect("exists").annotations;
             annotations.insert(ALLOW_JOIN_ANNOTATION.to_owned(), consent.to_owned());
-            NeighboursAreIsolated::default().judge(&observed)
+            NamespacesAreIsolated::default().judge(&observed)
         };
         let evidence = check(NEIGHBOUR_URL, "shop/other").expect("a violation");
         assert!(evidence.contains("MemberAdd"), "{evidence}");
@@ -99,7 +99,7 @@ mod tests {
                 &path,
                 NEIGHBOUR_URL,
             );
-            NeighboursAreIsolated::default().judge(&observed)
+            NamespacesAreIsolated::default().judge(&observed)
         };
         assert!(check("default").is_some());
         assert_eq!(check(NEIGHBOUR_NAMESPACE), None);

@@ -13,12 +13,12 @@ pub use crate::compat::invariants_no_empty_successor::*;
 use crate::{Observation, observation::MemberStatus};
 
 #[derive(Default)]
-pub struct NoEmptyReplacement {
-    earlier: Option<ServingCluster>,
+pub struct ClusterIsNotRecreatedEmpty {
+    earlier: Option<LastServingCluster>,
 }
 
 /// The last EtcdCluster that was seen serving clients.
-struct ServingCluster {
+struct LastServingCluster {
     uid: String,
     since: Duration,
     cluster: u64,
@@ -26,7 +26,7 @@ struct ServingCluster {
     revision: i64,
 }
 
-impl Invariant for NoEmptyReplacement {
+impl Invariant for ClusterIsNotRecreatedEmpty {
     fn name(&self) -> &'static str {
         "no empty cluster takes the place of one with data"
     }
@@ -41,8 +41,12 @@ impl Invariant for NoEmptyReplacement {
         let newest = observed.member_statuses().max_by_key(|member| member.revision)?;
         let Some(earlier) = self.earlier.as_mut().filter(|it| it.uid == resource.uid) else {
             let (cluster, revision) = (newest.cluster, newest.revision);
-            let now =
-                ServingCluster { uid: resource.uid.clone(), since: observed.at, cluster, revision };
+            let now = LastServingCluster {
+                uid: resource.uid.clone(),
+                since: observed.at,
+                cluster,
+                revision,
+            };
             let before = self.earlier.replace(now)?;
             let is_requested = observed.deleted.is_some_and(|at| at >= before.since)
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
@@ -61,7 +65,7 @@ impl Invariant for NoEmptyReplacement {
     }
 }
 
-impl ServingCluster {
+impl LastServingCluster {
     fn has_data_missing_from(&self, replacement: &MemberStatus) -> bool {
         self.cluster != replacement.cluster && self.revision > replacement.revision
     }
@@ -82,7 +86,7 @@ mod tests {
     }
 
     fn violation_for_successor(successor: Observation) -> Option<String> {
-        let mut rule = NoEmptyReplacement::default();
+        let mut rule = ClusterIsNotRecreatedEmpty::default();
         assert_eq!(rule.judge(&serving_observation(1, "a", 2)), None);
         assert_eq!(rule.judge(&serving_observation(5, "a", 90)), None);
         let evidence = rule.judge(&successor);

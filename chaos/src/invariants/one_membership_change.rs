@@ -7,9 +7,9 @@
 use super::Invariant;
 use crate::{Observation, observation::MemberList};
 
-pub struct OneMembershipChange;
+pub struct OneMembershipChangeAtATime;
 
-impl Invariant for OneMembershipChange {
+impl Invariant for OneMembershipChangeAtATime {
     fn name(&self) -> &'static str {
         "one new voter at a time, learners within the limit"
     }
@@ -69,7 +69,7 @@ mod tests {
     fn two_voters_that_have_not_started_are_a_violation() {
         let list = [voter(1), voter(2), voter(3), unstarted_voter(4), unstarted_voter(5)];
         let observed = observation_at(1, 10, &list, &[1, 2, 3]);
-        let evidence = OneMembershipChange.judge(&observed).expect("a violation");
+        let evidence = OneMembershipChangeAtATime.judge(&observed).expect("a violation");
         assert!(evidence.contains("2 voters have not started yet"), "{evidence}");
     }
 
@@ -77,8 +77,8 @@ mod tests {
     fn a_second_learner_is_a_violation_before_3_6() {
         let list = [voter(1), learner(2), learner(3)];
         let mut two = observation_at(1, 10, &list, &[1]);
-        assert!(OneMembershipChange.judge(&two).is_some());
+        assert!(OneMembershipChangeAtATime.judge(&two).is_some());
         two.pods[0].member.as_mut().expect("answers").version = "3.6.16".to_owned();
-        assert_eq!(OneMembershipChange.judge(&two), None);
+        assert_eq!(OneMembershipChangeAtATime.judge(&two), None);
     }
 }

@@ -109,7 +109,7 @@ impl Invariant for QuorumIsKept {
         self.answered.extend(alive.iter().map(|id| (*id, observed.at)));
         self.answered.retain(|_, at| *at + MEMBERSHIP_CHANGE_TIMEOUT >= self.last_listed);
         let settled = self.recheck_pending_changes(observed.at, &alive, &ended);
-        if let Some(list) = self.tracker.pick_next_member_list(observed) {
+        if let Some(list) = self.tracker.pick_non_stale_member_list(observed) {
             self.last_listed = observed.at;
             let voters = list.voter_ids();
             let from = std::mem::replace(&mut self.voters, voters.clone());

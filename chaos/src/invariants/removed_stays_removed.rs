@@ -76,7 +76,7 @@ impl RemovedStaysRemoved {
     fn check_removed_not_listed(&mut self, observed: &Observation) -> Option<String> {
         let cluster = observed.member_statuses().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
-        let now = known.tracker.pick_next_member_list(observed)?.ids();
+        let now = known.tracker.pick_non_stale_member_list(observed)?.ids();
         if now.len() == 1 && now.is_subset(&known.removed) {
             // This list comes from a removed member that serves its own cluster, so it is not the real membership.
             return None;

@@ -54,7 +54,7 @@ impl Invariant for UniqueDataIsKept {
             let voters = list.voter_ids();
             self.removed.extend(self.removal_requested.iter().filter(|it| !voters.contains(it)));
         }
-        self.record_dropped_members(observed);
+        self.record_members_dropped_by_recovery(observed);
         found
     }
 }
@@ -62,7 +62,7 @@ impl Invariant for UniqueDataIsKept {
 impl UniqueDataIsKept {
     /// Records in `left_behind` the members that had data but were excluded by a quorum recovery. Does nothing until
     /// the recovery has reduced the cluster to one voter.
-    fn record_dropped_members(&mut self, observed: &Observation) {
+    fn record_members_dropped_by_recovery(&mut self, observed: &Observation) {
         let voters = observed.newest_member_list().map(|(_, list)| list.voter_ids());
         if let Some(survivor) = voters.filter(|voters| voters.len() == 1) {
             let members = std::mem::take(&mut self.members_before_recovery).into_iter();
@@ -77,7 +77,7 @@ impl UniqueDataIsKept {
         observed: &Observation,
     ) -> Option<String> {
         record.before.wanted?;
-        record.before.data_on_claims(claims).find_map(|(claim, data)| {
+        record.before.member_data_on_pvcs(claims).find_map(|(claim, data)| {
             let MemberData { member, committed, .. } = data;
             if observed.was_replaced_by_restore(record, *member) {
                 return None;

@@ -15,17 +15,17 @@ use tokio::time::sleep;
 
 use super::{
     grpc,
-    store::{BackingStore, StoreHook, with_store_hook},
+    store::{BackingStore, StoreHook, store_hook_interceptor},
 };
 
 /// A deliberately injected bug that lets the backup agent read stale data. The agent always connects to the same member
 /// (ordinal 2), healthy or not, and its reads are serializable instead of linearizable.
-struct ReadsAnyMember;
+struct StaleReadInterceptor;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
 const SERIALIZABLE_TRUE_PROTOBUF: [u8; 2] = [0x38, 1];
 
-impl Interceptor for ReadsAnyMember {
+impl Interceptor for StaleReadInterceptor {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
         InterceptDecision::Pass
     }
@@ -48,26 +48,26 @@ impl Interceptor for ReadsAnyMember {
 /// Returns an interceptor that makes the backup agent read from a member that may be stale. It implements the
 /// deliberately injected bugs `reads-any-member` and `follows-any-member`.
 pub(super) fn stale_read_bug() -> Arc<dyn Interceptor> {
-    Arc::new(ReadsAnyMember)
+    Arc::new(StaleReadInterceptor)
 }
 
 pub(super) fn delete_older_backups_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(|| DeleteOtherBackups)
+    store_hook_interceptor(|| KeepOnlyLatestBackupHook)
 }
 
 pub(super) fn ignore_existing_backups_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(|| PretendStoreIsEmpty)
+    store_hook_interceptor(|| PretendStoreIsEmpty)
 }
 
 pub(super) fn manifest_before_snapshot_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(DelaySnapshotUpload::default)
+    store_hook_interceptor(DelaySnapshotUpload::default)
 }
 
 #[derive(Debug)]
-struct DeleteOtherBackups;
+struct KeepOnlyLatestBackupHook;
 
 #[async_trait]
-impl StoreHook for DeleteOtherBackups {
+impl StoreHook for KeepOnlyLatestBackupHook {
     async fn put(
         &self,
         store: &BackingStore,

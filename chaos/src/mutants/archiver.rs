@@ -9,26 +9,28 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use simulator::world::Interceptor;
 
-use super::store::{BackingStore, StoreHook, with_store_hook};
+use super::store::{BackingStore, StoreHook, store_hook_interceptor};
 
 const LOG_FILE_SUFFIX: &str = ".jsonl.zst";
-const REVISION_DIGITS: usize = 19;
+const FILE_NAME_REVISION_DIGITS: usize = 19;
 
 type LogLinesEditFn = fn(&mut Vec<Value>);
 
 /// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
 pub(super) fn hidden_log_gap_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(DropFirstLogFile::default)
+    store_hook_interceptor(DropFirstLogFile::default)
 }
 
 pub(super) fn missing_leases_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(|| EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none())))
+    store_hook_interceptor(|| {
+        EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none()))
+    })
 }
 
 pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(|| {
+    store_hook_interceptor(|| {
         EditLogLines(|lines| {
-            if let Some(second) = second_txn_write_index(lines) {
+            if let Some(second) = find_second_write_of_transaction(lines) {
                 lines.remove(second);
             }
         })
@@ -36,16 +38,16 @@ pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
 }
 
 pub(super) fn reordered_transaction_bug() -> Arc<dyn Interceptor> {
-    with_store_hook(|| {
+    store_hook_interceptor(|| {
         EditLogLines(|lines| {
-            if let Some(second) = second_txn_write_index(lines) {
+            if let Some(second) = find_second_write_of_transaction(lines) {
                 lines.swap(second - 1, second);
             }
         })
     })
 }
 
-fn second_txn_write_index(lines: &[Value]) -> Option<usize> {
+fn find_second_write_of_transaction(lines: &[Value]) -> Option<usize> {
     let revision = |line: &Value| line["kv"]["mod_revision"].as_i64();
     let same =
         |pair: &[Value]| revision(&pair[0]).is_some() && revision(&pair[0]) == revision(&pair[1]);
@@ -96,10 +98,10 @@ impl DropFirstLogFile {
     ///
     /// The first file with revisions is dropped, and the second is renamed to hide the gap. For example, if revisions
     /// 1-5 are dropped, the file with 6-9 is named as if it held 1-9. All other files are stored at `location`.
-    fn redirected_log_path(&self, location: &Path) -> Option<Path> {
+    fn choose_upload_path_or_drop(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
-        let (first, rest) = name.split_at_checked(REVISION_DIGITS).unwrap_or_default();
-        let last = rest.get(1..=REVISION_DIGITS).unwrap_or_default();
+        let (first, rest) = name.split_at_checked(FILE_NAME_REVISION_DIGITS).unwrap_or_default();
+        let last = rest.get(1..=FILE_NAME_REVISION_DIGITS).unwrap_or_default();
         let mut skipped = self.skipped.lock();
         if last < first {
             // The file contains no revisions.
@@ -131,7 +133,7 @@ impl StoreHook for DropFirstLogFile {
         if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
             return store.put_opts(location, payload, options).await;
         }
-        match self.redirected_log_path(location) {
+        match self.choose_upload_path_or_drop(location) {
             Some(location) => store.put_opts(&location, payload, options).await,
             None => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
         }

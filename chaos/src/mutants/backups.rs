@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     BugMechanism::{Agents, Besides, Object, PretendAfter, Text},
-    NO_CALLS, PlantedBug, agents, archiver, extra_action_rules,
+    NO_INTERCEPTED_CALLS, PlantedBug, agents, archiver, extra_action_rules,
 };
 
 const BACKUP_STATUS_PATCH_CALLS: &[&str] = &["PATCH etcdbackups/status"];
@@ -32,14 +32,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "reads-any-member",
         story: "takes the backup from any member, even one with stale data. Seen in Cozystack's \
                 etcd operator, which takes backups through the Service",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::stale_read_bug),
     },
     PlantedBug {
         name: "notes-down-first",
         story: "writes the backup manifest before the snapshot has been uploaded, so an \
                 incomplete backup looks complete",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::manifest_before_snapshot_bug),
     },
     PlantedBug {
@@ -63,28 +63,28 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "backed-up-too-late",
         story: "takes the safety backup after a restore instead of before, so the data that the \
                 restore replaced is not saved",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::back_up_after_restore),
     },
     PlantedBug {
         name: "restored-for-ever",
         story: "keeps repeating a completed restore for as long as the restore annotation is \
                 present",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::repeat_completed_restore),
     },
     PlantedBug {
         name: "takes-its-own-advice",
         story: "starts an empty cluster without the user's approval, although an earlier \
                 cluster's PVCs still exist",
-        calls: NO_CALLS,
-        how: Besides(extra_action_rules::self_approve_empty_start),
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::set_start_empty_annotation),
     },
     PlantedBug {
         name: "backups-go-with-the-cluster",
         story: "makes the EtcdCluster the owner of its EtcdBackups, so deleting the cluster \
                 deletes the EtcdBackups too",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::adopt_unowned_backup),
     },
     PlantedBug {
@@ -102,14 +102,14 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "one-backup-for-all",
         story: "deletes every backup except the latest, including backups that users requested",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::delete_older_backups_bug),
     },
     PlantedBug {
         name: "made-under-an-old-name",
         story: "takes a new backup when an EtcdBackup is recreated, instead of reusing the stored \
                 one. The same backup name then refers to different data",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::ignore_existing_backups_bug),
     },
     PlantedBug {
@@ -145,34 +145,34 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         name: "follows-any-member",
         story: "takes the continuous backup from a partitioned member, and assumes that the \
                 member is up to date",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::stale_read_bug),
     },
     PlantedBug {
         name: "passes-over-gaps",
         story: "drops one file of the continuous backup, and hides the gap by extending the \
                 revision range in the next file's name",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::hidden_log_gap_bug),
     },
     PlantedBug {
         name: "forgets-leases",
         story: "omits leases from the continuous backup, so leased keys never expire after a \
                 restore",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::missing_leases_bug),
     },
     PlantedBug {
         name: "half-a-revision",
         story: "stores only part of a transaction in the continuous backup",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::partial_transaction_bug),
     },
     PlantedBug {
         name: "in-another-order",
         story: "stores the writes of a transaction in the wrong order in the continuous backup. \
                 Only a comparison of etcd's HashKV values detects this",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::reordered_transaction_bug),
     },
 ];

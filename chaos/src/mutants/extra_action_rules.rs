@@ -52,7 +52,7 @@ pub(super) fn remove_unready_member(seen: &ObservedObjects) -> Option<ExtraActio
     Some(ExtraAction::RemoveMember(object_name(silent).to_owned()))
 }
 
-pub(super) fn remove_wrong_member(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn remove_ready_instead_of_unready(seen: &ObservedObjects) -> Option<ExtraAction> {
     let silent = unready_pod(seen)?;
     let other =
         member_pods(seen).find(|pod| object_name(pod) != object_name(silent) && is_ready(pod))?;
@@ -92,7 +92,7 @@ pub(super) fn remove_member_on_volume_resize(seen: &ObservedObjects) -> Option<E
     Some(ExtraAction::RemoveMember(object_name(small).to_owned()))
 }
 
-pub(super) fn remove_member_on_class_change(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn remove_member_on_storage_class_change(seen: &ObservedObjects) -> Option<ExtraAction> {
     let desired = seen.cluster["spec"]["storage"]["storageClassName"].as_str()?;
     let has_other_class = |pod: &&Arc<Value>| {
         pvc_of_pod(seen, pod).is_some_and(|it| it["spec"]["storageClassName"] != desired)
@@ -101,7 +101,7 @@ pub(super) fn remove_member_on_class_change(seen: &ObservedObjects) -> Option<Ex
     Some(ExtraAction::RemoveMember(object_name(outdated).to_owned()))
 }
 
-pub(super) fn recreate_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn recreate_cluster_on_spec_change(seen: &ObservedObjects) -> Option<ExtraAction> {
     let changed = seen.cluster["metadata"]["generation"].as_i64() > Some(1);
     (changed && !is_terminating(&seen.cluster)).then_some(ExtraAction::MakeAnew)
 }
@@ -157,7 +157,7 @@ pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAc
 }
 
 /// Planted bug: approves starting an empty cluster in the user's place, by setting the `start-empty` annotation.
-pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn set_start_empty_annotation(seen: &ObservedObjects) -> Option<ExtraAction> {
     let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
     let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");
     let message = kept.next()?["message"].as_str()?;
@@ -169,7 +169,7 @@ pub(super) fn self_approve_empty_start(seen: &ObservedObjects) -> Option<ExtraAc
 }
 
 /// Returns `status.members` if the EtcdCluster has joined an external etcd cluster, and nothing otherwise.
-fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
+fn members_if_joined_external_cluster(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
@@ -177,17 +177,18 @@ fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value
 
 /// Planted bug: after joining an external etcd cluster, promotes every healthy learner, even if that cluster's original
 /// members then lose their majority.
-pub(super) fn promote_joined_learner(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
+pub(super) fn promote_learner_in_external_cluster(seen: &ObservedObjects) -> Option<ExtraAction> {
+    let mut learners = members_if_joined_external_cluster(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(ExtraAction::Promote(ready.to_owned()))
 }
 
 /// Planted bug: removes an external member without approval, as soon as one operator-run member is a healthy voter.
 pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut ours = joined_cluster_members(seen).filter(|it| it["endpoints"].is_null());
+    let mut ours = members_if_joined_external_cluster(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
-    let mut hosts = joined_cluster_members(seen).filter(|it| it["endpoints"].is_array());
+    let mut hosts =
+        members_if_joined_external_cluster(seen).filter(|it| it["endpoints"].is_array());
     Some(ExtraAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
 }
 

@@ -25,7 +25,7 @@ use simulator::world::{
     CallDestination, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 use tokio::sync::watch;
-const NO_CALLS: &[&str] = &[];
+const NO_INTERCEPTED_CALLS: &[&str] = &[];
 
 pub static PLANTED_BUGS: LazyLock<Vec<PlantedBug>> =
     LazyLock::new(|| [table::CLUSTER_BUGS, backups::BACKUP_BUGS].concat());

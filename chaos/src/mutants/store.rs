@@ -57,7 +57,7 @@ pub(super) trait StoreHook: fmt::Debug + Send + Sync + 'static {
 /// that implements the bug. Each store that the agent opens gets its own hook.
 struct StoreHookInterceptor<O>(fn() -> O);
 
-pub(super) fn with_store_hook<O: StoreHook>(create_hook: fn() -> O) -> Arc<dyn Interceptor> {
+pub(super) fn store_hook_interceptor<O: StoreHook>(create_hook: fn() -> O) -> Arc<dyn Interceptor> {
     Arc::new(StoreHookInterceptor(create_hook))
 }
 

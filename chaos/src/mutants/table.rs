@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     BugMechanism::{AsksAgain, Besides, Message, Misreads, Object, PretendAfter, Text},
-    NO_CALLS, PlantedBug, extra_action_rules,
+    NO_INTERCEPTED_CALLS, PlantedBug, extra_action_rules,
 };
 
 const STATEFUL_SET_PATCH_CALLS: &[&str] = &["PATCH statefulsets"];
@@ -270,42 +270,42 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "silence-is-loss",
         story: "removes a member as soon as its pod is not ready. Seen in \
                 coreos/etcd-operator",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::remove_unready_member),
     },
     PlantedBug {
         name: "another-one-leaves",
         story: "removes a healthy member instead of the unhealthy one",
-        calls: NO_CALLS,
-        how: Besides(extra_action_rules::remove_wrong_member),
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::remove_ready_instead_of_unready),
     },
     PlantedBug {
         name: "claim-of-a-member",
         story: "deletes a member's PVC as soon as its pod is not ready, although the member still \
                 belongs to the cluster",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::delete_unready_member_pvc),
     },
     PlantedBug {
         name: "upgrade-from-scratch",
         story: "deletes each member's volume on upgrade, forcing the member to copy all data \
                 again",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::delete_pvc_on_upgrade),
     },
     PlantedBug {
         name: "remove-to-grow",
         story: "handles a volume resize by removing each member before adding its replacement, \
                 which leaves too few copies of the data",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::remove_member_on_volume_resize),
     },
     PlantedBug {
         name: "remove-to-change-class",
         story: "handles a StorageClass change by removing each member before adding its \
                 replacement, which leaves too few copies of the data",
-        calls: NO_CALLS,
-        how: Besides(extra_action_rules::remove_member_on_class_change),
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::remove_member_on_storage_class_change),
     },
     PlantedBug {
         name: "claim-template-is-kept",
@@ -317,41 +317,41 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "made-anew",
         story: "deletes and recreates the EtcdCluster when its spec changes",
-        calls: NO_CALLS,
-        how: Besides(extra_action_rules::recreate_on_spec_change),
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::recreate_cluster_on_spec_change),
     },
     PlantedBug {
         name: "adopts-anything",
         story: "adopts all unowned ConfigMaps, so they are deleted with the cluster",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::adopt_unowned_config_map),
     },
     PlantedBug {
         name: "remove-before-add",
         story: "removes a healthy member as soon as its PVC is terminating, instead of first \
                 adding a replacement",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::remove_member_before_replacing),
     },
     PlantedBug {
         name: "restart-into-nothing",
         story: "restarts a pod whose PVC is terminating, so the PVC deletion completes and the \
                 member loses its data",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::restart_with_terminating_pvc),
     },
     PlantedBug {
         name: "clears-up-at-once",
         story: "recovers quorum from one surviving member and immediately deletes the other \
                 members' volumes, which may hold newer writes",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::delete_pvcs_after_recovery),
     },
     PlantedBug {
         name: "refused-for-ever",
         story: "keeps retrying a pod eviction that the PodDisruptionBudget rejects, instead of \
                 reporting the rejection",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: AsksAgain,
     },
     PlantedBug {
@@ -392,14 +392,14 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         story: "joins an external etcd cluster and promotes every new learner, so the original \
                 members lose their majority. A partition between the old and new members can then \
                 leave both sides without quorum",
-        calls: NO_CALLS,
-        how: Besides(extra_action_rules::promote_joined_learner),
+        calls: NO_INTERCEPTED_CALLS,
+        how: Besides(extra_action_rules::promote_learner_in_external_cluster),
     },
     PlantedBug {
         name: "shows-hosts-the-door",
         story: "joins an external etcd cluster, then removes the original members without the \
                 user's approval as soon as one new member has the data",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::remove_external_member),
     },
     PlantedBug {
@@ -426,13 +426,13 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     PlantedBug {
         name: "heeds-no-pause",
         story: "keeps reconciling a cluster that the user has paused",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Misreads("etcd.etcd.io/paused", "example.org/paused"),
     },
     PlantedBug {
         name: "heeds-no-window",
         story: "ignores maintenance windows and restarts healthy members as soon as the spec changes",
-        calls: NO_CALLS,
+        calls: NO_INTERCEPTED_CALLS,
         how: Misreads(r#""windows":[]"#, r#""windows":[{"schedule":"* * * * *","duration":"1h"}]"#),
     },
 ];

@@ -82,7 +82,11 @@ impl ClusterObjects {
     }
 
     /// Collects the objects of a cluster that a third-party operator manages. `adapter` describes how to find them.
-    pub(super) fn for_adapter(adapter: &Adapter, api: &ApiServer, namespace: &str) -> Option<Self> {
+    pub(super) fn for_third_party_cluster(
+        adapter: &Adapter,
+        api: &ApiServer,
+        namespace: &str,
+    ) -> Option<Self> {
         let (api_version, kind) = cluster_kind(Some(adapter));
         let kind = api.resource_of_kind(api_version, kind)?;
         let cluster = api.list(&kind, Some(namespace)).pop()?;
@@ -107,7 +111,7 @@ impl ClusterObjects {
         claims: impl Iterator<Item = &'a str>,
     ) -> BTreeSet<String> {
         let deleted = |claim: &&str| {
-            let volume = self.volumes.iter().find(|it| self.volume_tracking_name(it) == *claim);
+            let volume = self.volumes.iter().find(|it| self.unique_volume_name(it) == *claim);
             volume.is_some_and(|it| it["spec"]["persistentVolumeReclaimPolicy"] == "Delete")
         };
         claims.filter(deleted).map(str::to_owned).collect()
@@ -158,10 +162,10 @@ impl ClusterObjects {
         let others_with = |claim: &str, contents: &DataDirSummary| {
             let other_disks = disks.iter().filter(|(volume, _)| volume_claim_name(volume) != claim);
             let with = other_disks.filter(|(_, disk)| disk.contains_entry(&contents.committed));
-            with.map(|(volume, _)| self.volume_tracking_name(volume).to_owned()).collect()
+            with.map(|(volume, _)| self.unique_volume_name(volume).to_owned()).collect()
         };
         let inspect = |(volume, disk): &(&Value, Disk)| {
-            let claim = self.volume_tracking_name(volume);
+            let claim = self.unique_volume_name(volume);
             // etcd may refuse to run on a log that was rolled back, so it does not count as a copy.
             let copies =
                 disk.data_dir_summaries().into_iter().filter(|contents| !contents.is_rolled_back);
@@ -184,7 +188,7 @@ impl ClusterObjects {
 
     /// Returns a unique name for the PersistentVolume `volume`: normally the name of its PVC. If a newer PVC has taken
     /// that name, returns the PersistentVolume's own name, so that the old and new volumes are not confused.
-    fn volume_tracking_name<'a>(&self, volume: &'a Value) -> &'a str {
+    fn unique_volume_name<'a>(&self, volume: &'a Value) -> &'a str {
         let (claim, uid) = (volume_claim_name(volume), &volume["spec"]["claimRef"]["uid"]);
         let is_another =
             |it: &Arc<Value>| object_name(it) == claim && it["metadata"]["uid"] != *uid;
@@ -300,7 +304,7 @@ mod tests {
             nodes: Vec::new(),
         };
         let labels: Vec<&str> =
-            objects.volumes.iter().map(|it| objects.volume_tracking_name(it)).collect();
+            objects.volumes.iter().map(|it| objects.unique_volume_name(it)).collect();
         assert_eq!(labels, ["pvc-old", "data-demo-4"]);
         let deleted = objects.claims_with_delete_policy(["data-demo-4"].into_iter());
         assert!(deleted.contains("data-demo-4"));

@@ -63,7 +63,7 @@ impl CallRecorder {
 
     fn cluster_objects(&self, namespace: &str, owned_object_name: &str) -> Option<ClusterObjects> {
         self.world.with_api_server_state(|api| match &self.adapter {
-            Some(adapter) => ClusterObjects::for_adapter(adapter, api, namespace),
+            Some(adapter) => ClusterObjects::for_third_party_cluster(adapter, api, namespace),
             None => ClusterObjects::for_cluster_owning(api, namespace, owned_object_name),
         })
     }
@@ -79,7 +79,7 @@ impl CallRecorder {
             return;
         }
         let detected = self.detect_destructive_call(call, request_body);
-        if let Some(record) = detected.or_else(|| self.detect_restricted_call(call)) {
+        if let Some(record) = detected.or_else(|| self.detect_call_forbidden_by_user(call)) {
             self.state.lock().pending.push((call.path.clone(), record));
         }
     }
@@ -92,7 +92,9 @@ impl CallRecorder {
         let pods = self.pods.as_ref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
         let targets = CallTarget::all_from_call(call, &selected);
-        if let Some(record) = targets.iter().find_map(|it| self.detect_unowned_write(call, *it)) {
+        if let Some(record) =
+            targets.iter().find_map(|it| self.detect_write_to_unowned_object(call, *it))
+        {
             return Some(record);
         }
         let (what, act, objects) = match call.to {
@@ -134,7 +136,7 @@ impl CallRecorder {
         }
     }
 
-    fn detect_restricted_call(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
+    fn detect_call_forbidden_by_user(&self, call: &OutgoingCall) -> Option<DestructiveCall> {
         self.pods.as_ref().filter(|_| call.writes && self.adapter.is_none())?;
         let act = self.world.with_api_server_state(|api| find_violated_restriction(api, call))?;
         let name = CallTarget::from_call(call).map_or("", |it| it.name);
@@ -142,7 +144,7 @@ impl CallRecorder {
         Some(self.new_record(label, act, DataPlacement::default()))
     }
 
-    fn detect_unowned_write(
+    fn detect_write_to_unowned_object(
         &self,
         call: &OutgoingCall,
         target: CallTarget<'_>,

@@ -54,7 +54,7 @@ pub(super) fn find_violated_restriction(
     };
     let annotations = &cluster["metadata"]["annotations"];
     if annotations.get(PAUSED_ANNOTATION).is_some() {
-        return (!is_retention_patch(api, cluster, call))
+        return (!is_pvc_retention_patch(api, cluster, call))
             .then_some(CallEffect::Disturbs(ChangeRestriction::Paused));
     }
     // Without windows, only an approval allows maintenance.
@@ -70,7 +70,7 @@ pub(super) fn find_violated_restriction(
 /// Whether `call` patches a PVC that still has an owner reference, although `cluster` has `retentionPolicy: Retain`.
 ///
 /// The operator may remove that reference even while the cluster is paused. The patch's content is not checked.
-fn is_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
+fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");
     let claim = target.and_then(|it| api.get(&PERSISTENT_VOLUME_CLAIMS, NAMESPACE, it.name));

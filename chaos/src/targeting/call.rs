@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use super::name_of_variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallTiming {
+pub enum OperatorKillTiming {
     /// The operator is killed before it sends the call.
     Before,
     /// The call takes effect, but the operator never receives the response.
@@ -66,9 +66,9 @@ impl FromStr for OperatorCall {
 
 /// Which upcoming operator call a fault waits for, counted from 1. Scenarios write it as `next`, `2nd`, `3rd`, etc.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NthOccurrence(pub u32);
+pub struct NthOperatorCall(pub u32);
 
-impl fmt::Display for NthOccurrence {
+impl fmt::Display for NthOperatorCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let suffix = match (self.0 % 100, self.0 % 10) {
             (11..=13, _) => "th",
@@ -84,7 +84,7 @@ impl fmt::Display for NthOccurrence {
     }
 }
 
-impl FromStr for NthOccurrence {
+impl FromStr for NthOperatorCall {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -107,11 +107,11 @@ mod tests {
     #[test]
     fn occurrences_round_trip_through_text() {
         for number in 1..=130 {
-            let text = NthOccurrence(number).to_string();
-            assert_eq!(text.parse(), Ok(NthOccurrence(number)), "{text}");
+            let text = NthOperatorCall(number).to_string();
+            assert_eq!(text.parse(), Ok(NthOperatorCall(number)), "{text}");
         }
         for text in ["", "1st", "0th", "2th", "nd", "-1st"] {
-            assert!(text.parse::<NthOccurrence>().is_err(), "{text}");
+            assert!(text.parse::<NthOperatorCall>().is_err(), "{text}");
         }
     }
 }

@@ -14,7 +14,7 @@ pub mod trigger;
 pub mod victim;
 
 pub use self::{
-    call::{CallTiming, NthOccurrence, OperatorCall},
+    call::{NthOperatorCall, OperatorCall, OperatorKillTiming},
     circumstance::ClusterStateAtFault,
     damage::DamageKind,
     trigger::{AwaitedClusterState, FaultTrigger},

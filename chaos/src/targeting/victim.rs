@@ -46,7 +46,7 @@ impl TargetRole {
     pub const ALL: [Self; 4] = [Self::Leader, Self::Follower, Self::Learner, Self::Majority];
 
     #[must_use]
-    pub fn to_strict_target(self) -> FaultTarget {
+    pub fn to_target_without_fallback(self) -> FaultTarget {
         match self {
             Self::Leader => FaultTarget::Leader,
             Self::Follower => FaultTarget::Follower,
@@ -94,8 +94,10 @@ impl FaultTarget {
         };
         let mut ranked = match self {
             Self::Any => Vec::new(),
-            Self::OrAny(role) => rotated(role.to_strict_target().candidates(observed).collect()),
-            exact => return exact.candidates(observed).collect(),
+            Self::OrAny(role) => {
+                rotated(role.to_target_without_fallback().matching_victims(observed).collect())
+            }
+            exact => return exact.matching_victims(observed).collect(),
         };
         let rest =
             observed.pods.iter().map(victim_from_pod).filter(|it| !ranked.contains(it)).collect();
@@ -120,20 +122,23 @@ impl FaultTarget {
         let exactly =
             |count, found: Vec<FaultVictim>| found.get(..count).unwrap_or_default().to_vec();
         match self {
-            Self::All => self.candidates(observed).collect(),
-            Self::Followers(count) => exactly(count as usize, self.candidates(observed).collect()),
+            Self::All => self.matching_victims(observed).collect(),
+            Self::Followers(count) => {
+                exactly(count as usize, self.matching_victims(observed).collect())
+            }
             Self::Majority => {
                 let list = observed.newest_member_list();
                 let count = list.map_or(0, |(_, list)| list.voter_ids().len() / 2 + 1);
-                let voters =
-                    Self::Leader.candidates(observed).chain(Self::Follower.candidates(observed));
+                let voters = Self::Leader
+                    .matching_victims(observed)
+                    .chain(Self::Follower.matching_victims(observed));
                 exactly(count, voters.collect())
             }
             Self::Zone => {
                 let zone =
                     Self::Leader.find_victim(observed).and_then(|leader| zones.get(&leader.node));
                 let is_there = |it: &FaultVictim| zone.is_some() && zones.get(&it.node) == zone;
-                Self::All.candidates(observed).filter(is_there).collect()
+                Self::All.matching_victims(observed).filter(is_there).collect()
             }
             Self::OrAny(TargetRole::Majority) => {
                 let find = |target: Self| target.find_all_victims(observed, zones);
@@ -172,7 +177,7 @@ impl FaultTarget {
         })
     }
 
-    fn candidates(self, observed: &Observation) -> impl Iterator<Item = FaultVictim> {
+    fn matching_victims(self, observed: &Observation) -> impl Iterator<Item = FaultVictim> {
         let leader = leader_id(observed);
         let found = observed.pods.iter().filter(move |pod| match (self, &pod.member) {
             (Self::All | Self::Any | Self::OrAny(_), _) => true,
@@ -247,7 +252,7 @@ impl fmt::Display for FaultTarget {
             Self::Zone => f.write_str("a zone"),
             Self::All => f.write_str("all members"),
             Self::Any => f.write_str("any member"),
-            Self::OrAny(role) => write!(f, "{} or any member", role.to_strict_target()),
+            Self::OrAny(role) => write!(f, "{} or any member", role.to_target_without_fallback()),
         }
     }
 }

@@ -152,7 +152,7 @@ impl Traffic {
     ///
     /// Call this right after [`Traffic::start`]. Once a client holds a lease, it revokes that lease regardless of this
     /// setting.
-    pub fn allow_removals(&self, removals: AllowedKeyRemovals) {
+    pub fn set_allowed_key_removals(&self, removals: AllowedKeyRemovals) {
         *self.removals.lock() = removals;
     }
 

@@ -15,12 +15,12 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     CallCounts,
-    neighbours::{detect_write_for_neighbour, is_in_neighbour_namespace},
+    neighbours::{detect_cross_tenant_write, is_in_neighbour_namespace},
 };
 use crate::{
     invariants::no_write_storm::WriteRateTracker,
     observation::ForbiddenBehavior,
-    targeting::{CallTiming, OperatorCall},
+    targeting::{OperatorCall, OperatorKillTiming},
 };
 
 /// Decides whether to disturb a call to the API server, and how. Returns `None` to leave the call alone. The `bool`
@@ -58,7 +58,7 @@ struct InstalledFaultRule {
 }
 
 struct ScheduledOperatorKill {
-    timing: CallTiming,
+    timing: OperatorKillTiming,
     left: u32,
     call: OperatorCall,
 }
@@ -90,7 +90,7 @@ impl OperatorInterceptor {
     }
 
     /// Kills the operator just before or after its `nth` call of this kind, counted from now.
-    pub fn schedule_operator_kill(&self, timing: CallTiming, nth: u32, call: OperatorCall) {
+    pub fn schedule_operator_kill(&self, timing: OperatorKillTiming, nth: u32, call: OperatorCall) {
         self.state.lock().kills.push(ScheduledOperatorKill { timing, left: nth, call });
     }
 
@@ -98,8 +98,8 @@ impl OperatorInterceptor {
         self.state.lock().kills.clear();
     }
 
-    /// Adds a rule for calls to the API server. Returns its ID for [`OperatorInterceptor::remove_rule`].
-    pub fn add_rule(
+    /// Adds a rule for calls to the API server. Returns its ID for [`OperatorInterceptor::remove_fault_rule`].
+    pub fn add_fault_rule(
         &self,
         rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,
         trace: Option<Trace>,
@@ -111,7 +111,7 @@ impl OperatorInterceptor {
         number
     }
 
-    pub fn remove_rule(&self, rule_id: u64) {
+    pub fn remove_fault_rule(&self, rule_id: u64) {
         self.state.lock().rules.retain(|it| it.number != rule_id);
     }
 
@@ -135,12 +135,12 @@ impl Interceptor for OperatorInterceptor {
             *state.neighbour_calls.kubernetes.entry(call.name.clone()).or_default() += 1;
         } else if let Some(timing) = state.advance_kill_countdowns(call) {
             return match timing {
-                CallTiming::Before => InterceptDecision::DieBefore,
-                CallTiming::After => InterceptDecision::DieAfter,
+                OperatorKillTiming::Before => InterceptDecision::DieBefore,
+                OperatorKillTiming::After => InterceptDecision::DieAfter,
             };
         }
         if call.to == CallDestination::Kubernetes && !call.watches {
-            return state.apply_rules(call);
+            return state.apply_fault_rules(call);
         }
         InterceptDecision::Pass
     }
@@ -166,7 +166,7 @@ impl Interceptor for OperatorInterceptor {
             let act = format!("the operator deleted {} without a UID precondition", call.path);
             self.state.lock().forbidden_acts.push(ForbiddenBehavior::BlindDeletion(act));
         }
-        self.state.lock().forbidden_acts.extend(detect_write_for_neighbour(call, body));
+        self.state.lock().forbidden_acts.extend(detect_cross_tenant_write(call, body));
         None
     }
 
@@ -181,10 +181,10 @@ pub const STALE_READ_COVERAGE_KEY: &str = "the operator read what was true no mo
 /// Returns the key under which fuzzing reports count this kind of operator kill, for example "the operator died before
 /// a write".
 #[must_use]
-pub fn operator_kill_coverage_key(timing: CallTiming, call: OperatorCall) -> String {
+pub fn operator_kill_coverage_key(timing: OperatorKillTiming, call: OperatorCall) -> String {
     let timing = match timing {
-        CallTiming::Before => "before",
-        CallTiming::After => "after",
+        OperatorKillTiming::Before => "before",
+        OperatorKillTiming::After => "after",
     };
     format!("the operator died {timing} a {call}")
 }
@@ -213,7 +213,7 @@ impl InterceptorState {
 
     /// Counts down each scheduled operator kill that waits for this kind of call. If a countdown reaches zero, returns
     /// whether to kill the operator before or after `call`.
-    fn advance_kill_countdowns(&mut self, call: &OutgoingCall) -> Option<CallTiming> {
+    fn advance_kill_countdowns(&mut self, call: &OutgoingCall) -> Option<OperatorKillTiming> {
         let mut due = None;
         for kill in self.kills.iter_mut().filter(|kill| is_call_of_kind(kill.call, call)) {
             kill.left -= 1;
@@ -229,7 +229,7 @@ impl InterceptorState {
         due
     }
 
-    fn apply_rules(&mut self, call: &OutgoingCall) -> InterceptDecision {
+    fn apply_fault_rules(&mut self, call: &OutgoingCall) -> InterceptDecision {
         if self.rules.is_empty() {
             return InterceptDecision::Pass;
         }
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn the_operator_dies_at_the_chosen_call_and_only_once() {
         let interceptor = OperatorInterceptor::default();
-        interceptor.schedule_operator_kill(CallTiming::After, 2, OperatorCall::MemberAdd);
+        interceptor.schedule_operator_kill(OperatorKillTiming::After, 2, OperatorCall::MemberAdd);
         let add = call(Etcd, "MemberAdd");
         let (list, patch) = (call(Etcd, "MemberList"), call(Kubernetes, "PATCH configmaps"));
         let decisions = [&list, &add, &patch, &add, &add].map(|it| interceptor.rule(it));
@@ -323,12 +323,12 @@ mod tests {
             (odd && call.writes)
                 .then(|| reject_call(409, "Conflict", "the object has been modified"))
         };
-        let number = interceptor.add_rule(conflict, None);
+        let number = interceptor.add_fault_rule(conflict, None);
         let patch = call(Kubernetes, "PATCH statefulsets");
         assert!(matches!(interceptor.rule(&patch), Refuse(it) if it.code == 409));
         assert_eq!(interceptor.rule(&patch), Pass);
         assert_eq!(interceptor.rule(&call(Kubernetes, "GET pods")), Pass);
-        interceptor.remove_rule(number);
+        interceptor.remove_fault_rule(number);
         assert_eq!(interceptor.rule(&patch), Pass);
     }
 
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn calls_for_neighbours_are_not_counted_and_kill_no_operator() {
         let interceptor = OperatorInterceptor::default();
-        interceptor.schedule_operator_kill(CallTiming::After, 1, OperatorCall::Write);
+        interceptor.schedule_operator_kill(OperatorKillTiming::After, 1, OperatorCall::Write);
         let own = call(Kubernetes, "PATCH pods");
         let path = "/api/v1/namespaces/noisy-neighbours/pods/a".to_owned();
         assert_eq!(interceptor.rule(&OutgoingCall { path, ..own.clone() }), Pass);

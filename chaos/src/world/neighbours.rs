@@ -22,7 +22,7 @@ fn path_namespace(call: &OutgoingCall) -> Option<&str> {
 
 /// Detects a write that the operator meant for another tenant's EtcdCluster, but sent to the cluster under test. Such a
 /// write is recognized by [`NEIGHBOUR_NAME_PREFIX`] in its body.
-pub(super) fn detect_write_for_neighbour(
+pub(super) fn detect_cross_tenant_write(
     call: &OutgoingCall,
     body: &[u8],
 ) -> Option<ForbiddenBehavior> {

@@ -65,7 +65,7 @@ impl SimPods {
     }
 
     /// Returns the snapshots that the member's volumes can be rolled back to, as `(live disk, snapshot)` pairs.
-    pub(crate) fn volume_snapshots(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
+    pub(crate) fn disk_and_snapshot_pairs(&self, member: &FaultVictim) -> Vec<(Disk, Disk)> {
         let mut pairs = Vec::new();
         for volume in pod_volume_names(&self.world, &member.pod) {
             let Some(disk) = self.runtime.persistent_volume_disk(&volume) else { continue };

@@ -25,7 +25,7 @@ const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
 /// The TTL for a lease whose original TTL is unknown. Rolling a snapshot back to an earlier revision can bring back a
 /// key whose lease ended before the snapshot was taken. That lease is not in the snapshot, so it must be recreated.
-const EXPIRED_LEASE_TTL_SECONDS: i64 = 60;
+const FALLBACK_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
 /// How far a restore raises the revision if the requested starting revision (`RewriteOptions::begin_at`) is too low.
@@ -118,7 +118,7 @@ pub async fn rewrite_with_replay<'a>(
     // Most versions in hours of replayed writes are superseded. Keeping them all could exceed the backend quota.
     let compact = options.begin_at.map(|_| i64::MAX).or(options.compact);
     if let Some(to) = compact.filter(|_| replay_source.is_some()) {
-        copy.live = Some((to, copy.live_versions(to).await?));
+        copy.live = Some((to, copy.find_versions_surviving_compaction(to).await?));
     }
     let (head, written) = copy.copy_buckets(None).await?;
     let writer = BufWriter::with_capacity(Arc::clone(store), file.clone(), OUTPUT_BUFFER_BYTES);
@@ -208,7 +208,7 @@ struct Rewriter<'a> {
     edit: RewriteOptions,
     compacted: i64,
     /// The revision to compact at, and the key versions that survive the compaction. `None` keeps all versions.
-    live: Option<(i64, LiveVersions)>,
+    live: Option<(i64, VersionsSurvivingCompaction)>,
 }
 
 /// The key versions that survive compaction, as a map from key hash to `(last put, tombstone)`. Like etcd's own key
@@ -216,7 +216,7 @@ struct Rewriter<'a> {
 ///
 /// The tombstone is set only if the key was deleted exactly at the compaction revision. Some etcd releases then keep
 /// the tombstone and others keep the last put, so the rewrite keeps both.
-type LiveVersions = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
+type VersionsSurvivingCompaction = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
     let mut short = [0; 16];
@@ -225,9 +225,12 @@ fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
 }
 
 impl Rewriter<'_> {
-    async fn live_versions(&self, compact_revision: i64) -> Result<LiveVersions, RewriteError> {
+    async fn find_versions_surviving_compaction(
+        &self,
+        compact_revision: i64,
+    ) -> Result<VersionsSurvivingCompaction, RewriteError> {
         let to = self.edit.to.unwrap_or(i64::MAX).min(compact_revision);
-        let mut live = LiveVersions::new();
+        let mut live = VersionsSurvivingCompaction::new();
         let mut visit = |row: &Row| {
             let (at, key) =
                 (Revision::from_bytes(&row.key)?, key_digest(&KeyAndLease::from_row(row)?));
@@ -281,7 +284,7 @@ impl Rewriter<'_> {
         pages.writer.end_bucket(KEY_BUCKET);
         let compacted = self.edit.begin_at.map(|_| Row {
             key: SCHEDULED_COMPACTION_KEY.into(),
-            value: revision_with_zero_sub(revision).to_bytes(),
+            value: revision_from_number(revision).to_bytes(),
         });
         for bucket in self.from.buckets().await? {
             let rows = self.from.rows(&bucket).await?;
@@ -293,7 +296,7 @@ impl Rewriter<'_> {
             } else if bucket.name == LEASE_BUCKET {
                 let leases = std::mem::take(&mut leases).into_iter();
                 let leases = leases.map(|(id, granted)| {
-                    let ttl = granted.unwrap_or(EXPIRED_LEASE_TTL_SECONDS);
+                    let ttl = granted.unwrap_or(FALLBACK_LEASE_TTL_SECONDS);
                     let lease = Lease { id: id.cast_signed(), granted: ttl, left: 0 };
                     (lease.to_row(), granted.is_some())
                 });
@@ -343,7 +346,7 @@ impl Rewriter<'_> {
         if let Some(begin_at) = self.edit.begin_at {
             let fallback = last.saturating_add(FALLBACK_REVISION_INCREASE);
             last = if begin_at > last { begin_at } else { fallback };
-            let (key, value) = (revision_with_zero_sub(last).to_bytes(), Bytes::new());
+            let (key, value) = (revision_from_number(last).to_bytes(), Bytes::new());
             writer.write_row(Row { key, value }).await?;
         }
         Ok((last, leases))
@@ -415,6 +418,6 @@ fn track_lease(leases: &mut LeaseTtls, id: i64, target_revision: i64) -> Result<
     Ok(())
 }
 
-fn revision_with_zero_sub(main: i64) -> Revision {
+fn revision_from_number(main: i64) -> Revision {
     Revision { main, ..Revision::default() }
 }

@@ -38,11 +38,11 @@ struct PendingNode {
 #[derive(Debug)]
 struct BTreeNodeEntry {
     key: Bytes,
-    what: NodeItemPayload,
+    what: BTreeEntryValue,
 }
 
 #[derive(Debug)]
-enum NodeItemPayload {
+enum BTreeEntryValue {
     Row(Bytes),
     Bucket(u64),
     /// The page number of a child of a branch page.
@@ -52,9 +52,9 @@ enum NodeItemPayload {
 impl BTreeNodeEntry {
     fn encoded_len(&self) -> usize {
         let value = match &self.what {
-            NodeItemPayload::Row(value) => value.len(),
-            NodeItemPayload::Bucket(_) => 16,
-            NodeItemPayload::Page(_) => 0,
+            BTreeEntryValue::Row(value) => value.len(),
+            BTreeEntryValue::Bucket(_) => 16,
+            BTreeEntryValue::Page(_) => 0,
         };
         PAGE_ELEMENT_SIZE + self.key.len() + value
     }
@@ -74,8 +74,8 @@ impl DatabaseWriter {
 
     /// Adds a row to the current bucket. Keys must be in ascending order.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, what) = (key.into(), NodeItemPayload::Row(value.into()));
-        self.push_item(0, BTreeNodeEntry { key, what });
+        let (key, what) = (key.into(), BTreeEntryValue::Row(value.into()));
+        self.add_entry_at_level(0, BTreeNodeEntry { key, what });
     }
 
     /// Finishes the current bucket and gives it `name`. The next row starts a new bucket.
@@ -99,8 +99,8 @@ impl DatabaseWriter {
     #[must_use]
     pub fn finish(mut self) -> (Bytes, Bytes) {
         for (key, page) in std::mem::take(&mut self.buckets) {
-            let what = NodeItemPayload::Bucket(page);
-            self.push_item(0, BTreeNodeEntry { key, what });
+            let what = BTreeEntryValue::Bucket(page);
+            self.add_entry_at_level(0, BTreeNodeEntry { key, what });
         }
         let page = self.finish_tree();
         let pages = self.next;
@@ -112,7 +112,7 @@ impl DatabaseWriter {
         (last, self.take_pages())
     }
 
-    fn push_item(&mut self, level: usize, item: BTreeNodeEntry) {
+    fn add_entry_at_level(&mut self, level: usize, item: BTreeNodeEntry) {
         if self.levels.len() == level {
             self.levels.push(PendingNode::default());
         }
@@ -153,8 +153,8 @@ impl DatabaseWriter {
     fn flush_node(&mut self, level: usize) {
         let node = std::mem::take(&mut self.levels[level]);
         let key = node.items.first().map(|it| it.key.clone()).unwrap_or_default();
-        let what = NodeItemPayload::Page(self.write_node(&node));
-        self.push_item(level + 1, BTreeNodeEntry { key, what });
+        let what = BTreeEntryValue::Page(self.write_node(&node));
+        self.add_entry_at_level(level + 1, BTreeNodeEntry { key, what });
     }
 
     /// Writes the remaining nodes of the current tree and returns its root page number.
@@ -170,7 +170,7 @@ impl DatabaseWriter {
 
     fn write_node(&mut self, node: &PendingNode) -> u64 {
         let first = node.items.first().map(|it| &it.what);
-        let is_branch = matches!(first, Some(NodeItemPayload::Page(_)));
+        let is_branch = matches!(first, Some(BTreeEntryValue::Page(_)));
         let mut content = Vec::with_capacity(node.bytes);
         let mut data = node.items.len() * PAGE_ELEMENT_SIZE;
         for (at, item) in node.items.iter().enumerate() {
@@ -178,9 +178,9 @@ impl DatabaseWriter {
             let (offset, key) =
                 (len_to_u32(data - at * PAGE_ELEMENT_SIZE), len_to_u32(item.key.len()));
             let fields = match &item.what {
-                NodeItemPayload::Row(value) => [0, offset, key, len_to_u32(value.len())],
-                NodeItemPayload::Bucket(_) => [BUCKET_LEAF_FLAG, offset, key, 16],
-                NodeItemPayload::Page(page) => [offset, key, *page as u32, (page >> 32) as u32],
+                BTreeEntryValue::Row(value) => [0, offset, key, len_to_u32(value.len())],
+                BTreeEntryValue::Bucket(_) => [BUCKET_LEAF_FLAG, offset, key, 16],
+                BTreeEntryValue::Page(page) => [offset, key, *page as u32, (page >> 32) as u32],
             };
             content.extend(fields.iter().flat_map(|it| it.to_le_bytes()));
             data += item.encoded_len() - PAGE_ELEMENT_SIZE;
@@ -188,12 +188,12 @@ impl DatabaseWriter {
         for item in &node.items {
             content.extend_from_slice(&item.key);
             match &item.what {
-                NodeItemPayload::Row(value) => content.extend_from_slice(value),
-                NodeItemPayload::Bucket(page) => {
+                BTreeEntryValue::Row(value) => content.extend_from_slice(value),
+                BTreeEntryValue::Bucket(page) => {
                     content.extend_from_slice(&page.to_le_bytes());
                     content.extend_from_slice(&[0; 8]);
                 }
-                NodeItemPayload::Page(_) => {}
+                BTreeEntryValue::Page(_) => {}
             }
         }
         let (page, kind) = (self.next, if is_branch { BRANCH_PAGE_FLAG } else { LEAF_PAGE_FLAG });

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The approvals that cannot lose writes. `kubectl etcd approve` sets these annotations without a confirmation prompt.
-const LOSSLESS_APPROVALS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
+const APPROVALS_WITHOUT_DATA_LOSS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApprovalRequest {
@@ -119,7 +119,7 @@ pub async fn approve_with_confirmation(
     let prompt = format!(
         "{details}\nEtcdCluster {name} in namespace {namespace} can lose writes as a result of {action}"
     );
-    if !LOSSLESS_APPROVALS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
+    if !APPROVALS_WITHOUT_DATA_LOSS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");
         return fail_with_message(why);
     }

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use operator::{
     EtcdCluster,
-    agent::MISSING_IDENTITY_MESSAGE,
+    agent::MISSING_DECRYPTION_KEY_MESSAGE,
     api::{
         BackupPhase, EtcdBackup,
-        restore_target::{RestoreTarget, missing_prefix_hint},
+        restore_target::{RestoreTarget, missing_at_sign_hint},
     },
     k8s::lookup::find_by_name,
 };
@@ -55,9 +55,11 @@ pub async fn restore_with_timeout(
 ) -> Result<String, PluginError> {
     let cluster = session.get_cluster(name).await?;
     let to = match backup.strip_prefix('@') {
-        Some(_) if backup == LATEST_RESTORE_TARGET => check_and_describe_latest(&cluster)?,
-        Some(target) => check_and_describe_point_in_time(&cluster, target)?,
-        None => check_and_describe_backup(session, &cluster, backup).await?,
+        Some(_) if backup == LATEST_RESTORE_TARGET => {
+            confirmation_text_for_latest_revision(&cluster)?
+        }
+        Some(target) => confirmation_text_for_point_in_time(&cluster, target)?,
+        None => confirmation_text_for_backup(session, &cluster, backup).await?,
     };
     if cluster.is_paused() {
         let resume = session.format_plugin_command("resume", name);
@@ -93,7 +95,7 @@ pub async fn restore_with_timeout(
     ))
 }
 
-fn check_and_describe_latest(cluster: &EtcdCluster) -> Result<String, PluginError> {
+fn confirmation_text_for_latest_revision(cluster: &EtcdCluster) -> Result<String, PluginError> {
     if cluster.spec.backup.is_none() {
         let why =
             "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
@@ -106,14 +108,15 @@ fn check_and_describe_latest(cluster: &EtcdCluster) -> Result<String, PluginErro
 fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
-        let why =
-            format!("the stored backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
+        let why = format!(
+            "the stored backup {MISSING_DECRYPTION_KEY_MESSAGE} spec.backup.identitySecretRef"
+        );
         return fail_with_message(why);
     }
     Ok(())
 }
 
-fn check_and_describe_point_in_time(
+fn confirmation_text_for_point_in_time(
     cluster: &EtcdCluster,
     revision_or_time: &str,
 ) -> Result<String, PluginError> {
@@ -138,7 +141,7 @@ fn check_and_describe_point_in_time(
     })
 }
 
-async fn check_and_describe_backup(
+async fn confirmation_text_for_backup(
     session: &Session,
     cluster: &EtcdCluster,
     backup: &str,
@@ -146,7 +149,7 @@ async fn check_and_describe_backup(
     let backups = session.namespaced_api::<EtcdBackup>();
     let found = find_by_name(&backups, backup).await;
     let found = found.map_err(map_kube_error(format!("read EtcdBackup {backup}")))?;
-    if let (None, Some(hint)) = (&found, missing_prefix_hint(backup)) {
+    if let (None, Some(hint)) = (&found, missing_at_sign_hint(backup)) {
         return fail_with_message(format!("there is no EtcdBackup {backup}: {hint}"));
     }
     let found = found.ok_or_else(|| {
@@ -169,8 +172,9 @@ async fn check_and_describe_backup(
     }
     let options = cluster.spec.backup.as_ref();
     if status.is_encrypted() && options.is_none_or(|it| it.identity_secret_ref.is_none()) {
-        let why =
-            format!("EtcdBackup {backup} {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef");
+        let why = format!(
+            "EtcdBackup {backup} {MISSING_DECRYPTION_KEY_MESSAGE} spec.backup.identitySecretRef"
+        );
         return fail_with_message(why);
     }
     let completed = status.completed.map(|it| it.0.to_string()).unwrap_or_default();

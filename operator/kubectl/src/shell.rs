@@ -67,7 +67,7 @@ pub async fn run_shell(
             .await?;
     }
     if command.is_empty() {
-        check_shell_keeps_endpoints(&own_shell, &endpoints).await?;
+        check_endpoints_env_not_overridden(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
             "etcdctl connects to EtcdCluster {name} in namespace {} until you exit this shell. \
              Try: etcdctl endpoint status -w table",
@@ -102,7 +102,10 @@ async fn run_ignoring_signals(
 }
 
 /// Fails if `shell`'s startup files change `ETCDCTL_ENDPOINTS`, because `etcdctl` would then act on the wrong cluster.
-async fn check_shell_keeps_endpoints(shell: &str, endpoints: &str) -> Result<(), PluginError> {
+async fn check_endpoints_env_not_overridden(
+    shell: &str,
+    endpoints: &str,
+) -> Result<(), PluginError> {
     let mut probe = Command::new(shell);
     probe.args(["-ic", "printf '\\n%s' \"$ETCDCTL_ENDPOINTS\""]);
     probe.env("ETCDCTL_ENDPOINTS", endpoints);

@@ -7,7 +7,7 @@
 //! - A backup that is already in the store is not taken again.
 //!
 //! A recreated EtcdCluster may find its predecessor's backups in the store. Such a backup is reused only if
-//! `--only-found` is set, or if the EtcdBackup was created soon after the cluster (`REUSE_EARLIER_BACKUP_WITHIN`).
+//! `--only-found` is set, or if the EtcdBackup was created soon after the cluster (`BACKUP_REUSE_MAX_CLUSTER_AGE`).
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use object_store::{ObjectStore, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, AgentOutcome, BackupJob, Manifest, SNAPSHOT_FILE, StoreError,
+    AgentContext, AgentOutcome, BackupJob, BackupManifest, SNAPSHOT_FILE, StoreError,
     backup_error::BackupError,
     catalog::{CatalogError, StoredBackup, find_backups_by_name, list_files_by_uid},
-    log::HistoryId,
+    log::RevisionHistoryId,
     manifest::{
-        PACKED_MANIFEST_VERSION, PLAIN_MANIFEST_VERSION, PLAIN_SNAPSHOT_SUFFIX, backup_file_stem,
-        snapshot_suffix, truncate_public_key,
+        COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION, PLAIN_SNAPSHOT_MANIFEST_VERSION,
+        PLAIN_SNAPSHOT_SUFFIX, backup_file_stem, snapshot_suffix, truncate_public_key,
     },
     packing::{CompressingEncryptor, Recipients},
     prune::prune_backups,
@@ -56,7 +56,7 @@ async fn take_and_upload_backup(
 ) -> Result<AgentOutcome, BackupError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     let tls = context.tls_client()?;
-    let dial = async || context.dial(&job.member, job.port, tls.as_ref()).await;
+    let dial = async || context.dial_etcd_member(&job.member, job.port, tls.as_ref()).await;
     // A NetworkPolicy admits a new pod only once the network plugin knows its address.
     let dialled = match dial().await {
         Err(_) => dial().await,
@@ -71,7 +71,7 @@ async fn take_and_upload_backup(
         info!(backup = %found, "backup already exists in the store");
         return Ok(AgentOutcome { backup: found.manifest, pruned: Vec::new() });
     }
-    let report = member.fetch_member_report().await.map_err(behind)?;
+    let report = member.fetch_member_status().await.map_err(behind)?;
     info!(revision = confirmed, "reading the snapshot");
     let file = Path::from(SNAPSHOT_FILE);
     let checked = snapshot::download_snapshot(&mut client, &staging, &file).await;
@@ -113,8 +113,8 @@ pub(super) async fn find_existing_backup(
             find_backups_by_name(store, &files.manifests, &job.name).await?.into_iter();
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
-            if let Some(this) =
-                backups.find(|it| is_request_for_stored_backup(job, cluster_revision, &it.manifest))
+            if let Some(this) = backups
+                .find(|it| is_fulfilled_by_stored_backup(job, cluster_revision, &it.manifest))
             {
                 return Ok(Some(this));
             }
@@ -142,7 +142,11 @@ pub(super) async fn find_existing_backup(
 /// - `job.only_found` forbids taking a new backup.
 /// - Both are scheduled backups.
 /// - `stored` has a higher revision than the cluster has now.
-fn is_request_for_stored_backup(job: &BackupJob, cluster_revision: i64, stored: &Manifest) -> bool {
+fn is_fulfilled_by_stored_backup(
+    job: &BackupJob,
+    cluster_revision: i64,
+    stored: &BackupManifest,
+) -> bool {
     let is_known = job.only_found || (stored.scheduled && job.keep.is_some());
     let is_copy = stored.time < job.time && (is_known || stored.revision > cluster_revision);
     stored.time == job.time || is_copy
@@ -152,7 +156,7 @@ fn is_request_for_stored_backup(job: &BackupJob, cluster_revision: i64, stored: 
 ///
 /// Another cluster's backup may be reused only in that case. A newer backup may belong to a cluster of the same name
 /// that is still running and shares the store.
-fn backup_predates_cluster(job: &BackupJob, stored: &Manifest) -> bool {
+fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
     stored.time < job.cluster_since.unwrap_or(job.time)
 }
 
@@ -171,12 +175,12 @@ enum BackupRequestIntent {
 ///
 /// After a disaster, users recreate an EtcdCluster and its EtcdBackups together from their manifests. Those EtcdBackups
 /// refer to the previous cluster's backups.
-const REUSE_EARLIER_BACKUP_WITHIN: SignedDuration = SignedDuration::from_mins(10);
+const BACKUP_REUSE_MAX_CLUSTER_AGE: SignedDuration = SignedDuration::from_mins(10);
 /// The cluster age from which a new EtcdBackup is assumed to ask for a new backup.
 ///
 /// While the cluster is younger, the user may still be re-applying old manifests after a disaster. An EtcdBackup may
 /// then refer to a backup of the previous cluster.
-const ASSUME_NEW_BACKUP_AFTER: SignedDuration = SignedDuration::from_hours(7 * 24);
+const NEW_BACKUP_MIN_CLUSTER_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.
 fn is_request_for_new_backup(job: &BackupJob) -> bool {
@@ -187,9 +191,9 @@ fn is_request_for_new_backup(job: &BackupJob) -> bool {
 fn infer_request_intent(job: &BackupJob) -> BackupRequestIntent {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
-    if job.only_found || age < REUSE_EARLIER_BACKUP_WITHIN {
+    if job.only_found || age < BACKUP_REUSE_MAX_CLUSTER_AGE {
         BackupRequestIntent::Same
-    } else if age < ASSUME_NEW_BACKUP_AFTER {
+    } else if age < NEW_BACKUP_MIN_CLUSTER_AGE {
         BackupRequestIntent::Unclear
     } else {
         BackupRequestIntent::Other
@@ -216,14 +220,18 @@ fn build_manifest(
     member: MemberStatusResponse,
     content: SnapshotSummary,
     snapshot: VerifiedSnapshot,
-) -> Manifest {
-    let history = |recoveries| HistoryId { cluster: member.cluster_id, recoveries };
+) -> BackupManifest {
+    let history = |recoveries| RevisionHistoryId { cluster: member.cluster_id, recoveries };
     let folder = job.cluster.store_directory(job.store.prefix());
     let stem = backup_file_stem(job.time, content.keys.revision, &job.name);
     let suffix = snapshot_suffix(job.compress, &job.recipients);
     let is_plain = suffix == PLAIN_SNAPSHOT_SUFFIX;
-    Manifest {
-        format: if is_plain { PLAIN_MANIFEST_VERSION } else { PACKED_MANIFEST_VERSION },
+    BackupManifest {
+        format: if is_plain {
+            PLAIN_SNAPSHOT_MANIFEST_VERSION
+        } else {
+            COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION
+        },
         name: job.name.clone(),
         cluster: job.cluster.to_string(),
         time: job.time,
@@ -251,9 +259,9 @@ mod tests {
     };
 
     /// Returns the manifest of a backup that was requested at `hour`.
-    fn manifest_at_hour(hour: u32, scheduled: bool) -> Manifest {
+    fn manifest_at_hour(hour: u32, scheduled: bool) -> BackupManifest {
         let manifest = manifest_json("b", time_at_hour(hour), 100, TEST_HISTORY_ID);
-        Manifest { scheduled, ..serde_json::from_value(manifest).expect("a manifest") }
+        BackupManifest { scheduled, ..serde_json::from_value(manifest).expect("a manifest") }
     }
 
     /// Returns a job for an EtcdBackup that was requested at noon.
@@ -262,8 +270,8 @@ mod tests {
         BackupJob { keep: is_scheduled.then(Default::default), ..parse_job(flags) }
     }
 
-    fn matches_request(revision: i64, taken: &Manifest) -> bool {
-        is_request_for_stored_backup(&backup_job(taken.scheduled), revision, taken)
+    fn matches_request(revision: i64, taken: &BackupManifest) -> bool {
+        is_fulfilled_by_stored_backup(&backup_job(taken.scheduled), revision, taken)
     }
 
     #[test]
@@ -289,7 +297,7 @@ mod tests {
             let stem = backup_file_stem(time_at_hour(*hour), 100, "b");
             let path = cluster.store_directory("").join(format!("{stem}{PLAIN_SNAPSHOT_SUFFIX}"));
             let (cluster, path) = (cluster.to_string(), path.to_string());
-            let manifest = Manifest { cluster, path, ..manifest_at_hour(*hour, false) };
+            let manifest = BackupManifest { cluster, path, ..manifest_at_hour(*hour, false) };
             upload_manifest(&store, &manifest).await.expect("room");
         }
         let job = BackupJob { time: time_at_hour(6) + age, only_found, ..backup_job(false) };

@@ -11,10 +11,11 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use tracing::warn;
 
 use super::{
-    ClusterPath, Manifest,
-    log::{HistoryId, LogFileRange, LogFileRangeAndPath},
+    BackupManifest, ClusterPath,
+    log::{LogFileRange, LogFileRangeAndPath, RevisionHistoryId},
     manifest::{
-        MANIFEST_SUFFIX, PACKED_MANIFEST_VERSION, path_may_match_backup_name, replace_suffix,
+        COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION, MANIFEST_SUFFIX, path_may_match_backup_name,
+        replace_suffix,
     },
     store::is_access_denied,
 };
@@ -35,7 +36,7 @@ pub enum CatalogError {
     Damaged(String, #[source] serde_json::Error),
     #[error(
         "backup {name} has format version {format}, but this release supports only up to \
-         {PACKED_MANIFEST_VERSION}: use a newer operator"
+         {COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION}: use a newer operator"
     )]
     Format {
         /// The path of the manifest.
@@ -46,7 +47,7 @@ pub enum CatalogError {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredBackup {
-    pub manifest: Manifest,
+    pub manifest: BackupManifest,
     pub(super) file: Path,
 }
 
@@ -59,7 +60,7 @@ impl StoredBackup {
 
 impl fmt::Display for StoredBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Manifest { name, cluster, time, revision, size, .. } = &self.manifest;
+        let BackupManifest { name, cluster, time, revision, size, .. } = &self.manifest;
         write!(f, "{name} of {cluster} ({time}, revision {revision}, {size} bytes)")
     }
 }
@@ -100,8 +101,8 @@ pub(super) async fn list_cluster_files(
 pub(super) struct ClusterBackupFiles {
     /// The manifests of the full backups, newest first.
     pub(super) manifests: Vec<Path>,
-    /// The change log files of each `HistoryId`, sorted by first revision.
-    pub(super) log: BTreeMap<HistoryId, Vec<LogFileRangeAndPath>>,
+    /// The change log files of each `RevisionHistoryId`, sorted by first revision.
+    pub(super) log: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>,
     all: BTreeSet<Path>,
 }
 
@@ -113,11 +114,11 @@ impl ClusterBackupFiles {
     }
 }
 
-/// Groups the change log files among `files` by `HistoryId`, and sorts each group by first revision.
-pub(super) fn group_log_files<'a>(
+/// Groups the change log files among `files` by `RevisionHistoryId`, and sorts each group by first revision.
+pub(super) fn group_log_files_by_history<'a>(
     files: impl IntoIterator<Item = &'a Path>,
-) -> BTreeMap<HistoryId, Vec<LogFileRangeAndPath>> {
-    let mut found: BTreeMap<HistoryId, Vec<LogFileRangeAndPath>> = BTreeMap::new();
+) -> BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> {
+    let mut found: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>> = BTreeMap::new();
     for file in files {
         if let Some((history, span)) = LogFileRange::parse_path(file) {
             found.entry(history).or_default().push((span, file.clone()));
@@ -143,7 +144,7 @@ pub(super) async fn list_files_by_uid(
         }
     }
     let of_cluster = |files: Vec<Path>| {
-        let log = group_log_files(&files);
+        let log = group_log_files_by_history(&files);
         let manifests = files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX));
         let mut manifests: Vec<Path> = manifests.cloned().collect();
         // File names start with the timestamp, so this sorts the newest first.
@@ -179,14 +180,14 @@ pub(super) async fn read_manifest(
     let text = store.get(file).await.map_err(failed)?.bytes().await.map_err(failed)?;
     let json: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
     let format = json["format"].as_u64().and_then(|it| u32::try_from(it).ok());
-    if let Some(format) = format.filter(|it| *it > PACKED_MANIFEST_VERSION) {
+    if let Some(format) = format.filter(|it| *it > COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION) {
         return Err(CatalogError::Format { name: file.to_string(), format });
     }
-    let manifest: Manifest = serde_json::from_slice(&text)
+    let manifest: BackupManifest = serde_json::from_slice(&text)
         .map_err(|error| CatalogError::Damaged(file.to_string(), error))?;
     let path = replace_suffix(file, MANIFEST_SUFFIX, manifest.snapshot_suffix()).to_string();
     // Earlier releases recorded a path that differs from the actual location.
-    Ok(StoredBackup { manifest: Manifest { path, ..manifest }, file: file.clone() })
+    Ok(StoredBackup { manifest: BackupManifest { path, ..manifest }, file: file.clone() })
 }
 
 /// Reads the manifest `file`. Returns `None` if it is corrupt or from a later release, so that callers can skip it.

@@ -13,12 +13,14 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::{
-    AgentContext, AgentOutcome, COPIED_DATA_DIR, CopyJob, FetchJob, Manifest, StoreError,
+    AgentContext, AgentOutcome, BackupManifest, COPIED_DATA_DIR, CopyDataDirJob, FetchJob,
+    StoreError,
     fetch_error::{FetchError, RawSnapshotError},
-    manifest::PLAIN_MANIFEST_VERSION,
+    manifest::PLAIN_SNAPSHOT_MANIFEST_VERSION,
     packing::DecryptionKeys,
     raw_snapshot::{
-        StagedDatabaseInfo, candidate_store_paths, list_nearby_files, validate_and_rewrite_database,
+        DownloadedDatabaseInfo, candidate_store_paths, list_nearby_files,
+        validate_and_rewrite_database,
     },
     snapshot,
     staging::{FETCHED_SNAPSHOT_FILE, download_to_staging as copy_file},
@@ -37,7 +39,7 @@ const SIDECAR_STARTUP_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) async fn copy_data_dir_to_staging(
-    job: &CopyJob,
+    job: &CopyDataDirJob,
     context: &AgentContext,
 ) -> Result<AgentOutcome, FetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
@@ -55,7 +57,11 @@ pub(super) async fn copy_data_dir_to_staging(
         return Err(RawSnapshotError::InUse(folder.to_string()).into());
     }
     let name = job.folder.clone();
-    let backup = Manifest { format: PLAIN_MANIFEST_VERSION, name, ..Manifest::default() };
+    let backup = BackupManifest {
+        format: PLAIN_SNAPSHOT_MANIFEST_VERSION,
+        name,
+        ..BackupManifest::default()
+    };
     Ok(AgentOutcome { backup, pruned: Vec::new() })
 }
 
@@ -92,7 +98,7 @@ pub(super) async fn snapshot_from_sidecar_etcd(
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<Manifest, FetchError> {
+) -> Result<BackupManifest, FetchError> {
     let (name, port) = (data_dir.trim().to_owned(), job.served_at.unwrap_or_default());
     let until = Instant::now() + SIDECAR_STARTUP_TIMEOUT;
     let mut client = loop {
@@ -114,7 +120,7 @@ pub(super) async fn snapshot_from_sidecar_etcd(
     let read =
         snapshot::download_snapshot(&mut client, staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await;
     let read = read.map_err(|failed| FetchError::NotRead(name.clone(), failed))?;
-    let found = StagedDatabaseInfo {
+    let found = DownloadedDatabaseInfo {
         path: name.clone(),
         name,
         size: read.size,

@@ -12,28 +12,28 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::info;
 
 use super::{
-    AgentContext, AgentOutcome, ClusterPath, FetchJob, Manifest, SNAPSHOT_FILE, StoreError,
+    AgentContext, AgentOutcome, BackupManifest, ClusterPath, FetchJob, SNAPSHOT_FILE, StoreError,
     data_dir,
     fetch_error::FetchError,
     find::{BackupQuery, select_backup},
     packing::DecryptionKeys,
-    protocol::{AgentSuccessMessage, RestoredState},
+    protocol::{AgentSuccessMessage, RestoredRevisionAndTime},
     raw_snapshot,
-    selection::RestoreSelection,
+    selection::SelectedBackupAndLog,
     snapshot::{SnapshotError, VerifiedSnapshot},
     staging::{FETCHED_SNAPSHOT_FILE, download_log_files, download_to_staging, rewrite_snapshot},
     store::open_store,
 };
 use crate::{api::restore_target::RestoreTarget, database::RewriteOptions};
 
-pub(super) async fn run_fetch(
+pub(super) async fn fetch_and_prepare_restore(
     job: &FetchJob,
     context: &AgentContext,
 ) -> Result<AgentSuccessMessage, FetchError> {
     let staging = (context.folder)(&job.staging).map_err(StoreError::Unusable)?;
     if let Some(cluster) = &job.cluster {
         let (backup, reached) = fetch_cluster_backup(job, cluster, &staging, context).await?;
-        let done = check_quota_and_clear_volume(job, backup, &staging, context).await?;
+        let done = check_quota_and_clear_data_dirs(job, backup, &staging, context).await?;
         return Ok(AgentSuccessMessage { done, reached: Some(reached) });
     }
     let to = match job.to {
@@ -52,16 +52,16 @@ pub(super) async fn run_fetch(
         }
     };
     let revision = to.unwrap_or(backup.revision);
-    let done = check_quota_and_clear_volume(job, backup, &staging, context).await?;
-    let reached = RestoredState { revision, time: None, skipped: Vec::new() };
+    let done = check_quota_and_clear_data_dirs(job, backup, &staging, context).await?;
+    let reached = RestoredRevisionAndTime { revision, time: None, skipped: Vec::new() };
     Ok(AgentSuccessMessage { done, reached: Some(reached) })
 }
 
 /// Checks that the snapshot fits the backend quota, then empties the new member's data directory. Call this only once
 /// the snapshot is complete in `staging`: until then, the old data on the volume may be the only usable copy.
-async fn check_quota_and_clear_volume(
+async fn check_quota_and_clear_data_dirs(
     job: &FetchJob,
-    backup: Manifest,
+    backup: BackupManifest,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
 ) -> Result<AgentOutcome, FetchError> {
@@ -73,7 +73,7 @@ async fn check_quota_and_clear_volume(
         clear_directory(&volume, dir).await?;
     }
     let name = job.named.clone().unwrap_or(backup.name);
-    Ok(AgentOutcome { backup: Manifest { name, ..backup }, pruned: Vec::new() })
+    Ok(AgentOutcome { backup: BackupManifest { name, ..backup }, pruned: Vec::new() })
 }
 
 /// Downloads a backup of `cluster` into `staging`, and prepares it for the restore.
@@ -85,7 +85,7 @@ async fn fetch_cluster_backup(
     cluster: &ClusterPath,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<(Manifest, RestoredState), FetchError> {
+) -> Result<(BackupManifest, RestoredRevisionAndTime), FetchError> {
     let store =
         open_store(&job.store, &cluster.store_directory(job.store.prefix()), context).await?;
     let FetchJob { from, by_name, to, .. } = job;
@@ -94,7 +94,7 @@ async fn fetch_cluster_backup(
     let query = BackupQuery { from, by_name: *by_name, to: *to, prefix, reader, through_log, keys };
     let found = select_backup(&store, &query, cluster).await?;
     let reached = found.restored_state();
-    let RestoreSelection { stored, log, to, compact, .. } = found;
+    let SelectedBackupAndLog { stored, log, to, compact, .. } = found;
     let (backup, edit) = (&stored.manifest, RewriteOptions { to, begin_at: job.begin_at, compact });
     let readable = job.version.check_can_restore(&backup.etcd_version);
     readable.map_err(|why| FetchError::Version(backup.name.clone(), why))?;
@@ -115,7 +115,7 @@ async fn fetch_cluster_backup(
     let name = if is_changed { FETCHED_SNAPSHOT_FILE } else { SNAPSHOT_FILE };
     let path = stored.snapshot_path();
     let copied = download_to_staging(&store, &path, keys, staging, name, verify).await;
-    copied.map_err(|why| why.with_backup_name_and_keys(backup))?;
+    copied.map_err(|why| why.with_backup_name_and_recipients(backup))?;
     if is_changed {
         let log = download_log_files(&store, log, keys, staging).await?;
         rewrite_snapshot(staging, edit, &backup.name, Some((backup.revision, &log))).await?;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use object_store::path::Path;
 
 use super::{
-    CERTIFICATES_REQUIRED_MESSAGE, Manifest, StoreError,
+    BackupManifest, CERTIFICATES_REQUIRED_MESSAGE, StoreError,
     catalog::{CatalogError, StoredBackup, format_backup_list},
     log::LogReadError,
     packing::{DecryptionKeyError, KeyFileError, UnpackError},
@@ -66,7 +66,7 @@ pub enum FetchError {
     },
     /// The store lacks a snapshot or log file that is needed to restore the latest state.
     #[error(transparent)]
-    Incomplete(#[from] LatestStateIncomplete),
+    Incomplete(#[from] LatestStateNotRestorableError),
     #[error("failed to read change log file {0}")]
     Log(String, #[source] LogReadError),
     /// The backup was taken by a newer minor version of etcd than the one that would restore it.
@@ -132,7 +132,7 @@ impl FetchError {
     }
 
     /// Adds the backup's name and recipients to a decryption error. Other errors are returned unchanged.
-    pub(super) fn with_backup_name_and_keys(self, backup: &Manifest) -> Self {
+    pub(super) fn with_backup_name_and_recipients(self, backup: &BackupManifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
         Self::Encrypted(format!("backup {} (recipients: {keys})", backup.name), why)
@@ -186,13 +186,13 @@ impl fmt::Display for NearestRestorableRevisions {
 
 /// The latest state cannot be restored, because a snapshot or log file is missing from the store.
 #[derive(Debug, thiserror::Error)]
-pub struct LatestStateIncomplete {
+pub struct LatestStateNotRestorableError {
     pub(super) gap: RevisionGap,
     /// The name of the backup whose snapshot file is missing, although its manifest is in the store.
     pub(super) backup: Option<String>,
 }
 
-impl fmt::Display for LatestStateIncomplete {
+impl fmt::Display for LatestStateNotRestorableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the latest state (revision {}) cannot be restored, because ", self.gap.known)?;
         match (&self.backup, self.gap.restorable) {
@@ -223,7 +223,7 @@ impl fmt::Display for LatestStateIncomplete {
 /// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RawSnapshotError {
-    #[error("file {file} was not found in the store{}", format_found_instead_hint(.nearby))]
+    #[error("file {file} was not found in the store{}", describe_nearby_files(.nearby))]
     NotFound {
         file: String,
         /// Files near the missing snapshot, listed to help the user correct the path.
@@ -236,7 +236,7 @@ pub enum RawSnapshotError {
     )]
     InUse(String),
     #[error("data directory {folder} was not found on the volume{}. Specify the directory that \
-    contains `member` as a subdirectory", format_found_instead_hint(.nearby))]
+    contains `member` as a subdirectory", describe_nearby_files(.nearby))]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.
@@ -266,7 +266,7 @@ pub enum RawSnapshotError {
     },
 }
 
-fn format_found_instead_hint(names: &[String]) -> String {
+fn describe_nearby_files(names: &[String]) -> String {
     match names {
         [] => " (no other files found)".to_owned(),
         names => format!(" (found instead: {})", names.join(", ")),

@@ -17,10 +17,10 @@ use super::{
     },
     fetch_error::{FetchError, NearestRestorableRevisions},
     latest,
-    log::{HistoryId, LogChain, LogEntry, LogFileRange, build_log_chain, read_entries},
+    log::{LogChain, LogEntry, LogFileRange, RevisionHistoryId, build_log_chain, read_entries},
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
-        LogFilesByHistory, RestoreSelection, history_id_of, log_files_of_same_history,
+        LogFilesByHistory, SelectedBackupAndLog, history_id_of, log_files_of_same_history,
         select_backup_and_later_log,
     },
 };
@@ -50,7 +50,7 @@ pub(super) struct BackupQuery<'a> {
 }
 
 impl BackupQuery<'_> {
-    fn etcd_version_can_restore(&self, backup: &StoredBackup) -> bool {
+    fn is_etcd_version_compatible(&self, backup: &StoredBackup) -> bool {
         self.reader.is_none_or(|it| it.check_can_restore(&backup.manifest.etcd_version).is_ok())
     }
 }
@@ -60,11 +60,11 @@ pub(super) async fn select_backup(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     cluster: &ClusterPath,
-) -> Result<RestoreSelection, FetchError> {
+) -> Result<SelectedBackupAndLog, FetchError> {
     let clusters = list_files_by_uid(store, cluster, query.prefix).await?;
     let (mut found, mut nearest) = (Vec::new(), NearestRestorableRevisions::default());
     for of_uid in clusters.values() {
-        found.extend(search_cluster_files(store, query, of_uid, &mut nearest).await?);
+        found.extend(find_matching_backup_and_log(store, query, of_uid, &mut nearest).await?);
     }
     match found.len() {
         0 => {
@@ -103,12 +103,12 @@ async fn backup_not_found_error(
 
 /// Searches one cluster's `files` for a backup and change log files that match `query`. Records the restorable
 /// revisions closest to the target in `nearest`, for the error message if nothing matches.
-async fn search_cluster_files(
+async fn find_matching_backup_and_log(
     store: &Arc<dyn ObjectStore>,
     query: &BackupQuery<'_>,
     files: &ClusterBackupFiles,
     nearest: &mut NearestRestorableRevisions,
-) -> Result<Vec<RestoreSelection>, FetchError> {
+) -> Result<Vec<SelectedBackupAndLog>, FetchError> {
     let is_named = query.from != LATEST_BACKUP || query.by_name;
     if !is_named && query.to.is_none() && !query.through_log {
         return Ok(latest::find_latest_state(store, files).await?.into_iter().collect());
@@ -144,7 +144,7 @@ async fn search_cluster_files(
             return Ok(vec![select_backup_and_later_log(backup, &files.log)]);
         }
     };
-    backups.retain(|it| query.etcd_version_can_restore(it));
+    backups.retain(|it| query.is_etcd_version_compatible(it));
     // A named backup is not replaced by another one: reading its snapshot fails with the name of the missing file.
     let (backups, missing): (Vec<_>, Vec<_>) =
         backups.into_iter().partition(|it| is_named || files.has_snapshot(it));
@@ -153,7 +153,7 @@ async fn search_cluster_files(
             let better = found.stored.manifest.revision + 1..=to;
             let skipped = missing.iter().filter(|it| better.contains(&it.manifest.revision));
             let skipped = skipped.map(|it| it.manifest.name.clone()).collect();
-            RestoreSelection { time: time.or(found.time), skipped, ..found }
+            SelectedBackupAndLog { time: time.or(found.time), skipped, ..found }
         });
     Ok(found.collect())
 }
@@ -166,7 +166,7 @@ async fn select_previous_backup_and_log(
     query: &BackupQuery<'_>,
     backup: &StoredBackup,
     files: &ClusterBackupFiles,
-) -> Result<Option<RestoreSelection>, FetchError> {
+) -> Result<Option<SelectedBackupAndLog>, FetchError> {
     let (of, history) = (&backup.manifest, history_id_of(backup));
     for file in &files.manifests {
         let Some(stored) = read_manifest_if_valid(store, file).await? else { continue };
@@ -174,7 +174,7 @@ async fn select_previous_backup_and_log(
         let is_before =
             it.revision < of.revision && history.is_some() && history_id_of(&stored) == history;
         let has_same_authentication = it.authentication == of.authentication;
-        if !is_before || !query.etcd_version_can_restore(&stored) || !has_same_authentication {
+        if !is_before || !query.is_etcd_version_compatible(&stored) || !has_same_authentication {
             continue;
         }
         let log = log_files_of_same_history(&stored, &files.log);
@@ -182,7 +182,7 @@ async fn select_previous_backup_and_log(
         if last != of.revision {
             return Ok(None);
         }
-        let mut found = RestoreSelection::with_log_files(stored, files, last);
+        let mut found = SelectedBackupAndLog::with_log_files(stored, files, last);
         found.compact = Some(of.compact_revision);
         // If the earlier backup's key was retired, test this backup on its own instead of failing.
         let is_of_other_keys = found.stored.manifest.recipients != of.recipients;
@@ -205,16 +205,16 @@ fn select_backup_for_revision(
     log: &LogFilesByHistory,
     to: i64,
     nearest: &mut NearestRestorableRevisions,
-) -> Vec<RestoreSelection> {
+) -> Vec<SelectedBackupAndLog> {
     backups.sort_by_key(|it| it.manifest.revision);
-    let mut found: BTreeMap<Option<HistoryId>, RestoreSelection> = BTreeMap::new();
+    let mut found: BTreeMap<Option<RevisionHistoryId>, SelectedBackupAndLog> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
         let LogChain { files, last } =
             build_log_chain(log_files_of_same_history(backup, log), backup.manifest.revision, to);
         nearest.record_restorable_revision(last, to);
         let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {
-            found.insert(history, RestoreSelection::with_log_files(backup.clone(), files, to));
+            found.insert(history, SelectedBackupAndLog::with_log_files(backup.clone(), files, to));
         }
     }
     if found.len() > 1 {
@@ -229,7 +229,7 @@ fn select_backup_for_revision(
         let first = backup.manifest.compact_revision.max(1);
         if backup.manifest.revision >= to && first <= to {
             // Roll back the first backup after the target.
-            return vec![RestoreSelection { to: Some(to), time: None, ..backup.into() }];
+            return vec![SelectedBackupAndLog { to: Some(to), time: None, ..backup.into() }];
         }
         nearest.record_restorable_revision(first, to);
     }
@@ -247,8 +247,8 @@ async fn revision_at_time(
     log: &LogFilesByHistory,
     time: Timestamp,
     nearest: &mut NearestRestorableRevisions,
-) -> Result<Option<(HistoryId, i64, Timestamp)>, FetchError> {
-    let started = |history: &HistoryId| {
+) -> Result<Option<(RevisionHistoryId, i64, Timestamp)>, FetchError> {
+    let started = |history: &RevisionHistoryId| {
         let own = backups.iter().filter(|it| history_id_of(it) == Some(*history));
         own.map(|it| it.manifest.time).min()
     };

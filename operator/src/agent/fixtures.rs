@@ -8,10 +8,11 @@ use jiff::Timestamp;
 use object_store::{ObjectStore, ObjectStoreExt, client::HttpClient, memory::InMemory, path::Path};
 use serde_json::{Value, json};
 
-use super::{AgentContext, log::HistoryId, start_http_server};
+use super::{AgentContext, log::RevisionHistoryId, start_http_server};
 use crate::backend::{SystemClock, TcpDial};
 
-pub(super) const TEST_HISTORY_ID: HistoryId = HistoryId { cluster: 7, recoveries: 0 };
+pub(super) const TEST_HISTORY_ID: RevisionHistoryId =
+    RevisionHistoryId { cluster: 7, recoveries: 0 };
 
 pub(super) fn cluster_dir() -> Path {
     Path::from("shop/demo/u")
@@ -37,7 +38,7 @@ pub(super) fn manifest_json(
     name: &str,
     time: Timestamp,
     revision: i64,
-    history: HistoryId,
+    history: RevisionHistoryId,
 ) -> Value {
     json!({
         "format": 1, "name": name, "cluster": "shop/demo/u", "time": time, "revision": revision, "compactRevision": -1,

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::proxy::InvalidProxy;
+use super::proxy::InvalidProxyUrlError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum HttpClientError {
@@ -10,7 +10,7 @@ pub enum HttpClientError {
     #[error("failed to configure TLS for connections to the backup store")]
     Tls(#[from] rustls::Error),
     #[error(transparent)]
-    Proxy(#[from] InvalidProxy),
+    Proxy(#[from] InvalidProxyUrlError),
     /// `ca.crt` in the store's Secret exists but cannot be read.
     #[error("failed to read ca.crt from the store's Secret")]
     Unreadable(#[source] io::Error),

@@ -7,24 +7,24 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 
 use super::{
-    ArchiveJob,
+    ArchiveChangeLogJob,
     catalog::{
         CatalogError, ClusterBackupFiles, StoredBackup, list_files_by_uid, read_manifest,
         read_manifest_if_valid,
     },
-    fetch_error::{FetchError, LatestStateIncomplete},
-    log::HistoryId,
+    fetch_error::{FetchError, LatestStateNotRestorableError},
+    log::RevisionHistoryId,
     selection::{
-        RestoreSelection, history_id_of, log_files_of_same_history, select_backup_and_later_log,
+        SelectedBackupAndLog, history_id_of, log_files_of_same_history, select_backup_and_later_log,
     },
 };
-use crate::restorable::{DataCopyRevisions, RestorableRevisions, RevisionGap};
+use crate::restorable::{BackupAndVolumeRevisions, RestorableRevisions, RevisionGap};
 
 /// Selects the backup and log files that restore the latest state. Returns `None` if the cluster has no backup.
 pub(super) async fn find_latest_state(
     store: &Arc<dyn ObjectStore>,
     files: &ClusterBackupFiles,
-) -> Result<Option<RestoreSelection>, FetchError> {
+) -> Result<Option<SelectedBackupAndLog>, FetchError> {
     let backups = read_backups(store, files).await?;
     Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
@@ -34,7 +34,7 @@ pub(super) async fn find_latest_state(
 /// because revisions are not comparable across a recovery.
 pub(super) async fn highest_restorable_revision(
     store: &Arc<dyn ObjectStore>,
-    job: &ArchiveJob,
+    job: &ArchiveChangeLogJob,
 ) -> Option<i64> {
     let (_, files) =
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
@@ -64,11 +64,11 @@ async fn read_backups(
 fn select_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterBackupFiles,
-) -> Result<RestoreSelection, LatestStateIncomplete> {
+) -> Result<SelectedBackupAndLog, LatestStateNotRestorableError> {
     let newest = newest_backup_in_last_history(&backups).clone();
     if let Some(known) = last_orphaned_log_revision(&backups, files) {
         let gap = RevisionGap { restorable: None, known };
-        return Err(LatestStateIncomplete { gap, backup: None });
+        return Err(LatestStateNotRestorableError { gap, backup: None });
     }
     // Without a recorded history, an older backup with a higher revision is from before a quorum recovery.
     backups.retain(|it| match history_id_of(&newest) {
@@ -80,7 +80,7 @@ fn select_latest_state(
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
     let log = log_files_of_same_history(&newest, &files.log);
-    let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
+    let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
         log: log.iter().map(|(span, _)| (span.first, span.last)).collect(),
@@ -91,15 +91,15 @@ fn select_latest_state(
         later.map(|it| it.manifest.name.clone())
     };
     let base = complete.into_iter().max_by_key(|it| (it.manifest.revision, it.manifest.time));
-    match (restorable.unrestorable_tail(), base) {
+    match (restorable.newest_unrestorable_revisions(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
-            Ok(RestoreSelection { skipped, ..select_backup_and_later_log(base, &files.log) })
+            Ok(SelectedBackupAndLog { skipped, ..select_backup_and_later_log(base, &files.log) })
         }
         (gap, _) => {
             let gap =
                 gap.unwrap_or(RevisionGap { restorable: None, known: newest.manifest.revision });
-            Err(LatestStateIncomplete { gap, backup: missing_after(gap.restorable).next() })
+            Err(LatestStateNotRestorableError { gap, backup: missing_after(gap.restorable).next() })
         }
     }
 }
@@ -107,14 +107,16 @@ fn select_latest_state(
 /// Returns the newest of the backups with the highest quorum recovery count. Times alone could mislead: a backup
 /// records when it was requested, but its snapshot may have been taken later, after a recovery.
 fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
-    let Some(HistoryId { cluster, .. }) = history_id_of(&backups[0]) else { return &backups[0] };
+    let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
+        return &backups[0];
+    };
     let recoveries = |it: &&StoredBackup| {
         history_id_of(it).filter(|it| it.cluster == cluster).map(|it| it.recoveries)
     };
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Looks for log files that cannot be restored because none of `backups` has their `HistoryId`. Considers only files
+/// Looks for log files that cannot be restored because none of `backups` has their `RevisionHistoryId`. Considers only files
 /// that are newer than every backup. Returns the highest revision in those files, or `None` if there are none.
 fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
@@ -132,7 +134,7 @@ mod tests {
             TEST_HISTORY_ID, cluster_dir, manifest_json, memory_store, put_text_file, time_at_hour,
         },
         log::LogFileRange,
-        protocol::RestoredState,
+        protocol::RestoredRevisionAndTime,
     };
 
     #[derive(Clone, Copy)]
@@ -172,7 +174,7 @@ mod tests {
         store
     }
 
-    async fn latest_state(objects: &[StoreFixture]) -> Result<RestoredState, String> {
+    async fn latest_state(objects: &[StoreFixture]) -> Result<RestoredRevisionAndTime, String> {
         let store = store_with(objects).await;
         let cluster = "shop/demo/u".parse().expect("a name");
         let clusters = list_files_by_uid(&store, &cluster, "").await.expect("a listing");
@@ -189,7 +191,10 @@ mod tests {
             (vec![Backup(1, 10), Log(2, 11, 90), Recovery, Backup(3, 15)], 15, 3),
         ] {
             let (time, skipped) = (Some(time_at_hour(hour)), Vec::new());
-            assert_eq!(latest_state(&objects).await, Ok(RestoredState { revision, time, skipped }));
+            assert_eq!(
+                latest_state(&objects).await,
+                Ok(RestoredRevisionAndTime { revision, time, skipped })
+            );
         }
     }
 
@@ -198,7 +203,7 @@ mod tests {
         let reached =
             latest_state(&[Backup(1, 10), Log(2, 11, 20), Manifest(3, 20), Log(4, 21, 25)]).await;
         let (time, skipped) = (Some(time_at_hour(4)), vec!["b3".into()]);
-        assert_eq!(reached, Ok(RestoredState { revision: 25, time, skipped }));
+        assert_eq!(reached, Ok(RestoredRevisionAndTime { revision: 25, time, skipped }));
     }
 
     #[tokio::test]

@@ -11,13 +11,13 @@ use jiff::{Timestamp, tz::TimeZone};
 use object_store::path::{Path, PathPart};
 use sha2::{Digest, Sha256};
 
-use super::protocol::Manifest;
+use super::protocol::BackupManifest;
 use crate::tls::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
-pub(super) const PLAIN_MANIFEST_VERSION: u32 = 1;
+pub(super) const PLAIN_SNAPSHOT_MANIFEST_VERSION: u32 = 1;
 /// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
-pub(super) const PACKED_MANIFEST_VERSION: u32 = 2;
+pub(super) const COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION: u32 = 2;
 
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];
 
@@ -41,7 +41,7 @@ pub(super) fn truncate_public_key(recipient: &str) -> String {
     }
 }
 
-impl Manifest {
+impl BackupManifest {
     pub(super) fn snapshot_suffix(&self) -> &'static str {
         snapshot_suffix(self.compressed, &self.recipients)
     }

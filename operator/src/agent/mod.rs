@@ -49,14 +49,16 @@ pub use http_server::{
 pub use manifest::ClusterPath;
 pub use mounted_dir::open_directory;
 pub use protocol::{
-    AgentOutcome, COPIED_DATA_DIR, EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD, KEYS_MOUNT,
-    LATEST_BACKUP, MISSING_IDENTITY_MESSAGE, Manifest, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT,
+    AgentOutcome, BackupManifest, COPIED_DATA_DIR, EXIT_NEEDS_BACKUP, EXIT_NEEDS_NEW_POD,
+    KEYS_MOUNT, LATEST_BACKUP, MISSING_DECRYPTION_KEY_MESSAGE, SNAPSHOT_FILE, STAGING_DIR,
+    STORE_MOUNT,
 };
 pub(crate) use protocol::{
     AgentSuccessMessage, CA_ENV_VAR, CERTIFICATES_REQUIRED_MESSAGE, CLIENT_CERT_ENV_VAR,
-    CLIENT_KEY_ENV_VAR, LATEST_RESTORE_TARGET, SAVED_REVISION_METRIC, SERVER_NAME_ENV_VAR,
+    CLIENT_KEY_ENV_VAR, LAST_ARCHIVED_REVISION_METRIC, LATEST_RESTORE_TARGET,
+    TLS_SERVER_NAME_ENV_VAR,
 };
-pub use proxy::{InvalidProxy, proxy_variables};
+pub use proxy::{InvalidProxyUrlError, proxy_variables};
 pub use retention::{RetainedBackupTimes, retained_backups};
 pub use store::StoreError;
 
@@ -74,16 +76,16 @@ pub enum AgentCommand {
     /// Take a full backup of a cluster.
     Backup(BackupJob),
     /// Archive every write of a cluster to the backup store until stopped (continuous backup).
-    Follow(ArchiveJob),
+    Follow(ArchiveChangeLogJob),
     /// Download a backup and prepare it for a restore.
     Fetch(FetchJob),
     /// Copy a stopped member's data directory, so that a temporary etcd can read it.
-    Copy(CopyJob),
+    Copy(CopyDataDirJob),
 }
 
 /// Arguments for copying a stopped member's data directory.
 #[derive(Args, Clone, Debug)]
-pub struct CopyJob {
+pub struct CopyDataDirJob {
     /// The source volume, as JSON in the format of an EtcdCluster's `spec.backup.store`.
     #[arg(long, value_parser = parse_json::<Store>)]
     pub store: Store,
@@ -166,7 +168,7 @@ pub struct BackupJob {
 
 /// Arguments for archiving a cluster's writes to the backup store.
 #[derive(Args, Clone, Debug)]
-pub struct ArchiveJob {
+pub struct ArchiveChangeLogJob {
     /// Host of a member, or of a Service that selects the members.
     #[arg(long)]
     pub member: String,
@@ -312,7 +314,7 @@ impl AgentError {
 }
 
 impl AgentContext {
-    async fn dial(
+    async fn dial_etcd_member(
         &self,
         host: &str,
         port: u16,
@@ -327,7 +329,7 @@ impl AgentContext {
     /// Builds the TLS client for etcd from the environment variables. Returns `None` if the cluster does not use TLS.
     fn tls_client(&self) -> Result<Option<TlsClient>, TlsError> {
         let variable = |name| self.variables.get(name).cloned();
-        let Some(name) = variable(SERVER_NAME_ENV_VAR) else { return Ok(None) };
+        let Some(name) = variable(TLS_SERVER_NAME_ENV_VAR) else { return Ok(None) };
         let authorities = split_pem_bundle(&variable(CA_ENV_VAR).unwrap_or_default());
         let own = CertKeyPair {
             certificate: variable(CLIENT_CERT_ENV_VAR).unwrap_or_default(),
@@ -354,7 +356,7 @@ impl AgentCommand {
     async fn run_subcommand(&self, context: &AgentContext) -> AgentResult {
         Ok(Some(match self {
             Self::Backup(job) => backup::run_backup(job, context).await?.into(),
-            Self::Fetch(job) => fetch::run_fetch(job, context).await?,
+            Self::Fetch(job) => fetch::fetch_and_prepare_restore(job, context).await?,
             Self::Copy(job) => data_dir::copy_data_dir_to_staging(job, context).await?.into(),
             Self::Follow(job) => {
                 archiver::run_archiver(job, context).await?;

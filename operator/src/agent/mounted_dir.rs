@@ -42,7 +42,7 @@ impl BackupJob {
         clippy::disallowed_methods,
         reason = "file mtimes use the system clock, and only real directories are cleaned up"
     )]
-    pub fn clean_store_volume(&self) {
+    pub fn clean_up_partial_uploads(&self) {
         if self.store.volume.is_some()
             && let Err(error) =
                 self.delete_abandoned_uploads(Path::new(STORE_MOUNT), SystemTime::now())

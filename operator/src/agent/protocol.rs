@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use crate::api::BackupWaitReason;
 
 /// The error text for an encrypted backup that has no decryption key. Callers add the backup and the spec field, as in
-/// `"EtcdBackup nightly {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef"`.
-pub const MISSING_IDENTITY_MESSAGE: &str = "is encrypted, but no decryption key is configured. Put \
+/// `"EtcdBackup nightly {MISSING_DECRYPTION_KEY_MESSAGE} spec.backup.identitySecretRef"`.
+pub const MISSING_DECRYPTION_KEY_MESSAGE: &str = "is encrypted, but no decryption key is configured. Put \
     the `age-keygen` key file in a Secret, and name the Secret in";
 
 /// The error text for restoring a backup that uses etcd authentication into a cluster without client certificates.
@@ -47,18 +47,18 @@ pub const LATEST_BACKUP: &str = "latest";
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
 /// The name of the log archiver's metric that reports the last revision saved to the backup store.
-pub(crate) const SAVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
+pub(crate) const LAST_ARCHIVED_REVISION_METRIC: &str = "etcd_backup_saved_revision";
 
 /// The environment variable with the CA bundle that an agent uses to verify etcd's server certificate.
 pub(crate) const CA_ENV_VAR: &str = "ETCD_CA";
-pub(crate) const SERVER_NAME_ENV_VAR: &str = "ETCD_SERVER_NAME";
+pub(crate) const TLS_SERVER_NAME_ENV_VAR: &str = "ETCD_SERVER_NAME";
 pub(crate) const CLIENT_CERT_ENV_VAR: &str = "ETCD_CERT";
 pub(crate) const CLIENT_KEY_ENV_VAR: &str = "ETCD_KEY";
 
 /// The metadata of a backup, stored as JSON next to its snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Manifest {
+pub struct BackupManifest {
     pub format: u32,
     pub name: String,
     /// The cluster that was backed up, as `NAMESPACE/NAME/UID`.
@@ -102,7 +102,7 @@ pub struct Manifest {
 #[serde(rename_all = "camelCase")]
 pub struct AgentOutcome {
     /// The manifest of the backup that was taken or fetched.
-    pub backup: Manifest,
+    pub backup: BackupManifest,
     /// The names of the backups that the retention policy deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pruned: Vec<String>,
@@ -110,7 +110,7 @@ pub struct AgentOutcome {
 
 /// Separates a failure message from its reason code. The code goes last, because the kubelet keeps only the end of a
 /// long message.
-const REASON_SEPARATOR: &str = "\nreason=";
+const FAILURE_REASON_SEPARATOR: &str = "\nreason=";
 
 /// The termination message of an agent that has succeeded.
 #[derive(Debug, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ pub(crate) struct AgentSuccessMessage {
     pub(crate) done: AgentOutcome,
     /// The revision and time that the data was restored to. Only `agent fetch` sets this, and older releases omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) reached: Option<RestoredState>,
+    pub(crate) reached: Option<RestoredRevisionAndTime>,
 }
 
 impl From<AgentOutcome> for AgentSuccessMessage {
@@ -129,7 +129,7 @@ impl From<AgentOutcome> for AgentSuccessMessage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RestoredState {
+pub(crate) struct RestoredRevisionAndTime {
     pub(crate) revision: i64,
     /// The point in time that the data was restored to, if known. The data includes every write that etcd acknowledged
     /// before then.
@@ -141,12 +141,14 @@ pub(crate) struct RestoredState {
 }
 
 pub(super) fn append_failure_reason(message: &str, reason: BackupWaitReason) -> String {
-    format!("{message}{REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
+    format!("{message}{FAILURE_REASON_SEPARATOR}{}", json!(reason).as_str().unwrap_or_default())
 }
 
 /// Splits an agent's failure message into its text and its reason code. Agents of older releases append no code.
 pub(crate) fn split_failure_reason(message: &str) -> (&str, Option<BackupWaitReason>) {
-    let Some((text, name)) = message.rsplit_once(REASON_SEPARATOR) else { return (message, None) };
+    let Some((text, name)) = message.rsplit_once(FAILURE_REASON_SEPARATOR) else {
+        return (message, None);
+    };
     let reason = serde_json::from_value(Value::from(name.trim()));
     (text, Some(reason.unwrap_or(BackupWaitReason::AttemptFailed)))
 }

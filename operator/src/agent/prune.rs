@@ -15,19 +15,20 @@ use tracing::warn;
 use super::{
     AgentOutcome, BackupJob,
     catalog::{
-        CatalogError, StoredBackup, group_log_files, list_cluster_files, read_manifest_if_valid,
+        CatalogError, StoredBackup, group_log_files_by_history, list_cluster_files,
+        read_manifest_if_valid,
     },
-    log::HistoryId,
+    log::RevisionHistoryId,
     manifest::{MANIFEST_SUFFIX, manifest_path_for},
     retained_backups,
 };
 use crate::{
     api::Keep,
-    restorable::{DataCopyRevisions, RestorableRevisions},
+    restorable::{BackupAndVolumeRevisions, RestorableRevisions},
 };
 
 /// A snapshot without a manifest is deleted once it is this old.
-const ORPHANED_SNAPSHOT_AGE: SignedDuration = SignedDuration::from_hours(24);
+const ORPHANED_SNAPSHOT_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(24);
 
 /// The size limit for the agent's termination message; the kubelet allows 4096 bytes. The message must list every
 /// deleted backup, so the agent stops deleting when the message is full. The next backup's agent deletes the rest.
@@ -107,7 +108,7 @@ async fn find_prunable_files(
     }
     let kept_of = |backups: &[StoredBackup]| {
         let times = backups.iter().map(|it| it.manifest.time).collect();
-        let mut kept = backups_after_log_gaps(backups, &files, job);
+        let mut kept = backup_times_after_log_gaps(backups, &files, job);
         kept.extend(retained_backups(&times, retention));
         kept.extend(oldest_needed_backup_time(&times, job));
         kept
@@ -139,7 +140,7 @@ fn oldest_needed_backup_time(times: &BTreeSet<Timestamp>, job: &BackupJob) -> Op
 ///
 /// These backups must be kept, because the log cannot be replayed across a gap. Only backups in the recovery window
 /// (the last `job.log_hours` hours) are considered.
-fn backups_after_log_gaps(
+fn backup_times_after_log_gaps(
     backups: &[StoredBackup],
     files: &[ObjectMeta],
     job: &BackupJob,
@@ -147,8 +148,8 @@ fn backups_after_log_gaps(
     let window = job.log_hours.map(SignedDuration::from_hours);
     let oldest = window.and_then(|it| job.time.checked_sub(it).ok());
     let Some(oldest) = oldest else { return BTreeSet::new() };
-    let log = group_log_files(files.iter().map(|it| &it.location));
-    let mut histories: BTreeMap<HistoryId, Vec<&StoredBackup>> = BTreeMap::new();
+    let log = group_log_files_by_history(files.iter().map(|it| &it.location));
+    let mut histories: BTreeMap<RevisionHistoryId, Vec<&StoredBackup>> = BTreeMap::new();
     for backup in backups {
         if let Some(history) = backup.manifest.history.as_ref().and_then(|it| it.parse().ok()) {
             histories.entry(history).or_default().push(backup);
@@ -161,10 +162,10 @@ fn backups_after_log_gaps(
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
+        let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
             snapshots,
             log: spans.collect(),
-            ..DataCopyRevisions::default()
+            ..BackupAndVolumeRevisions::default()
         });
         // Point-in-time recovery does not depend on a backup that no log continues.
         let ranges = restorable.ranges.iter();
@@ -181,7 +182,7 @@ fn orphaned_snapshots(files: &[ObjectMeta], now: Timestamp) -> Vec<Path> {
     let paths: BTreeSet<&Path> = files.iter().map(|it| &it.location).collect();
     let is_old = |file: &ObjectMeta| {
         let modified = Timestamp::from_second(file.last_modified.timestamp());
-        modified.is_ok_and(|it| now.duration_since(it) > ORPHANED_SNAPSHOT_AGE)
+        modified.is_ok_and(|it| now.duration_since(it) > ORPHANED_SNAPSHOT_GRACE_PERIOD)
     };
     let is_orphan = |file: &Path| manifest_path_for(file).is_some_and(|it| !paths.contains(&it));
     let found = files.iter().filter(|it| is_orphan(&it.location) && is_old(it));

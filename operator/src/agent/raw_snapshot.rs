@@ -15,12 +15,12 @@ use object_store::{
 use tracing::info;
 
 use super::{
-    AgentContext, FetchJob, Manifest,
+    AgentContext, BackupManifest, FetchJob,
     fetch_error::{FetchError, RawSnapshotError},
-    manifest::PLAIN_MANIFEST_VERSION,
+    manifest::PLAIN_SNAPSHOT_MANIFEST_VERSION,
     packing::{DecryptionKeys, unpack_snapshot_file},
     snapshot::{PAGE_ALIGNMENT_BYTES, SnapshotError, VerifiedSnapshot},
-    staging::{FETCHED_SNAPSHOT_FILE, rewrite_snapshot, stage_snapshot},
+    staging::{FETCHED_SNAPSHOT_FILE, rewrite_snapshot, write_snapshot_to_staging},
     store::open_store,
 };
 use crate::{
@@ -47,7 +47,7 @@ pub(super) async fn fetch_raw_snapshot(
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
     context: &AgentContext,
-) -> Result<Manifest, FetchError> {
+) -> Result<BackupManifest, FetchError> {
     let paths = candidate_store_paths(&job.store, file);
     let folder: Path = paths[0].parts().take(paths[0].parts().count().saturating_sub(1)).collect();
     let store = open_store(&job.store, &folder, context).await?;
@@ -60,11 +60,12 @@ pub(super) async fn fetch_raw_snapshot(
     let limit = unpacked_size_limit(job.quota);
     let chunks = unpack_snapshot_file(&store, &found, &header, &keys, limit).await;
     let chunks = chunks.map_err(|why| FetchError::from_unpack_error(path, why))?;
-    let checked = stage_snapshot(chunks, path, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
+    let checked =
+        write_snapshot_to_staging(chunks, path, staging, FETCHED_SNAPSHOT_FILE, verify).await?;
     if checked.is_none() && header != read_meta_pages(&store, &found).await? {
         return Err(RawSnapshotError::InUse(found.location.to_string()).into());
     }
-    let found = StagedDatabaseInfo {
+    let found = DownloadedDatabaseInfo {
         name: file.trim().to_owned(),
         path: found.location.to_string(),
         size: found.size,
@@ -75,7 +76,7 @@ pub(super) async fn fetch_raw_snapshot(
 }
 
 /// Describes a downloaded etcd database file that the operator did not back up, and that thus has no backup manifest.
-pub(super) struct StagedDatabaseInfo {
+pub(super) struct DownloadedDatabaseInfo {
     /// The database's path as the user wrote it. Used as the backup's name in messages.
     pub(super) name: String,
     pub(super) path: String,
@@ -88,18 +89,18 @@ pub(super) struct StagedDatabaseInfo {
 /// restore. Returns a backup manifest that describes the database as it was downloaded.
 pub(super) async fn validate_and_rewrite_database(
     job: &FetchJob,
-    database_info: StagedDatabaseInfo,
+    database_info: DownloadedDatabaseInfo,
     rewrite_options: RewriteOptions,
     staging: &Arc<dyn ObjectStore>,
-) -> Result<Manifest, FetchError> {
-    let StagedDatabaseInfo { name, path, size, modified, sha256 } = database_info;
+) -> Result<BackupManifest, FetchError> {
+    let DownloadedDatabaseInfo { name, path, size, modified, sha256 } = database_info;
     let unreadable = |failed| FetchError::Unreadable(name.clone(), failed);
     let database =
         Database::open(staging, &Path::from(FETCHED_SNAPSHOT_FILE)).await.map_err(unreadable)?;
     let summary = DatabaseMetadata::read(&database).await.map_err(unreadable)?;
     let keys = hash_kv(&database).await.map_err(unreadable)?;
-    let backup = Manifest {
-        format: PLAIN_MANIFEST_VERSION,
+    let backup = BackupManifest {
+        format: PLAIN_SNAPSHOT_MANIFEST_VERSION,
         name: name.clone(),
         time: modified,
         revision: keys.revision,
@@ -110,7 +111,7 @@ pub(super) async fn validate_and_rewrite_database(
         etcd_version: summary.version.unwrap_or_default(),
         authentication: Some(summary.authentication),
         path,
-        ..Manifest::default()
+        ..BackupManifest::default()
     };
     if let Err(why) = job.version.check_can_restore(&backup.etcd_version) {
         let EtcdVersion { major, minor, .. } = why.made;

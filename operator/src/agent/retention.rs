@@ -20,8 +20,8 @@ pub type RetainedBackupTimes = BTreeSet<Timestamp>;
 pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBackupTimes {
     let last = times.iter().rev().take(saturating_usize(rule.last).max(1));
     let utc_date = |time: Timestamp| time.to_zoned(TimeZone::UTC).date();
-    let days = last_per_period(times, rule.daily, utc_date);
-    let weeks = last_per_period(times, rule.weekly, |time| {
+    let days = last_backup_time_per_period(times, rule.daily, utc_date);
+    let weeks = last_backup_time_per_period(times, rule.weekly, |time| {
         let week: ISOWeekDate = utc_date(time).iso_week_date();
         (week.year(), week.week())
     });
@@ -29,7 +29,7 @@ pub fn retained_backups(times: &BTreeSet<Timestamp>, rule: &Keep) -> RetainedBac
 }
 
 /// Groups `times` into periods with `period_of`. Returns the last time in each of the `count` newest periods.
-fn last_per_period<T: PartialEq>(
+fn last_backup_time_per_period<T: PartialEq>(
     times: &BTreeSet<Timestamp>,
     count: u32,
     period_of: impl Fn(Timestamp) -> T,

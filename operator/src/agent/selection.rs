@@ -9,15 +9,15 @@ use object_store::{ObjectStore, path::Path};
 use super::{
     catalog::{MAX_LISTED_BACKUPS, StoredBackup},
     fetch_error::FetchError,
-    log::{HistoryId, LogChain, LogFileRangeAndPath, RevisionFingerprint, build_log_chain},
+    log::{LogChain, LogFileRangeAndPath, RevisionFingerprint, RevisionHistoryId, build_log_chain},
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
-    protocol::RestoredState,
+    protocol::RestoredRevisionAndTime,
     staging::MAX_CONCURRENT_DOWNLOADS,
 };
 
 /// A full backup, with the log files and target revision needed to restore the requested state.
 #[derive(Clone, Debug)]
-pub(super) struct RestoreSelection {
+pub(super) struct SelectedBackupAndLog {
     pub(super) stored: StoredBackup,
     pub(super) log: Vec<Path>,
     /// The revision up to which to restore. `None` restores exactly the full backup.
@@ -31,7 +31,7 @@ pub(super) struct RestoreSelection {
     pub(super) skipped: Vec<String>,
 }
 
-impl RestoreSelection {
+impl SelectedBackupAndLog {
     /// Returns a selection that restores `backup`, then replays the change log `files` up to `target_revision`.
     pub(super) fn with_log_files(
         backup: StoredBackup,
@@ -47,10 +47,10 @@ impl RestoreSelection {
         Self { log, to: Some(target_revision), time, ..backup.into() }
     }
 
-    pub(super) fn restored_state(&self) -> RestoredState {
+    pub(super) fn restored_state(&self) -> RestoredRevisionAndTime {
         let revision = self.to.unwrap_or(self.stored.manifest.revision);
         let skipped = self.skipped.iter().take(MAX_LISTED_BACKUPS).cloned().collect();
-        RestoredState { revision, time: self.time, skipped }
+        RestoredRevisionAndTime { revision, time: self.time, skipped }
     }
 
     /// Checks that `keys` can decrypt the snapshot and every log file. Reads only the file headers.
@@ -66,7 +66,7 @@ impl RestoreSelection {
         let backup = &self.stored.manifest;
         if !backup.recipients.is_empty() {
             let opened = open(self.stored.snapshot_path()).await;
-            opened.map_err(|why| why.with_backup_name_and_keys(backup))?;
+            opened.map_err(|why| why.with_backup_name_and_recipients(backup))?;
         }
         let mut log = self.log.clone();
         log.retain(|it| RevisionFingerprint::from_path(it).is_some());
@@ -74,16 +74,16 @@ impl RestoreSelection {
     }
 }
 
-impl From<StoredBackup> for RestoreSelection {
+impl From<StoredBackup> for SelectedBackupAndLog {
     fn from(stored: StoredBackup) -> Self {
         let time = Some(stored.manifest.time);
         Self { stored, log: Vec::new(), to: None, compact: None, time, skipped: Vec::new() }
     }
 }
 
-pub(super) type LogFilesByHistory = BTreeMap<HistoryId, Vec<LogFileRangeAndPath>>;
+pub(super) type LogFilesByHistory = BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>;
 
-pub(super) fn history_id_of(backup: &StoredBackup) -> Option<HistoryId> {
+pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> {
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
@@ -98,10 +98,10 @@ pub(super) fn log_files_of_same_history<'a>(
 pub(super) fn select_backup_and_later_log(
     backup: StoredBackup,
     log: &LogFilesByHistory,
-) -> RestoreSelection {
+) -> SelectedBackupAndLog {
     let revision = backup.manifest.revision;
     let LogChain { files, last } =
         build_log_chain(log_files_of_same_history(&backup, log), revision, i64::MAX);
     let to = Some(last).filter(|last| *last > revision);
-    RestoreSelection { to, ..RestoreSelection::with_log_files(backup, files, last) }
+    SelectedBackupAndLog { to, ..SelectedBackupAndLog::with_log_files(backup, files, last) }
 }

@@ -27,7 +27,7 @@ const CHECKSUM_BYTES: usize = 32;
 pub(super) const PAGE_ALIGNMENT_BYTES: u64 = 512;
 
 /// The minimum part size of a multipart upload. A part is buffered in memory, so only huge files use larger parts.
-const MIN_PART_BYTES: u64 = 8 << 20;
+const MIN_UPLOAD_PART_BYTES: u64 = 8 << 20;
 /// The most parts that one upload is split into. This stays below the object stores' limit of 10,000.
 ///
 /// The part size is computed up front from this value, because some stores require parts of equal size.
@@ -94,11 +94,11 @@ pub(super) async fn download_snapshot(
     let stream_error = |error| SnapshotError::Member(Box::new(error));
     let mut stream = client.snapshot().await.map_err(stream_error)?;
     let mut writer = multipart_writer(staging, file, 0);
-    let received = receive_and_verify(&mut stream, &mut writer).await;
+    let received = receive_and_verify_snapshot(&mut stream, &mut writer).await;
     finish_or_abort_upload(writer, received).await.map_err(SnapshotError::Staging)?
 }
 
-async fn receive_and_verify(
+async fn receive_and_verify_snapshot(
     stream: &mut SnapshotStreaming,
     writer: &mut BufWriter,
 ) -> Result<VerifiedSnapshot, SnapshotError> {
@@ -132,7 +132,7 @@ pub(super) fn multipart_writer(store: &Arc<dyn ObjectStore>, file: &Path, size: 
 }
 
 fn upload_part_size(size: u64) -> u64 {
-    size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_PART_BYTES)
+    size.div_ceil(MAX_UPLOAD_PARTS).next_multiple_of(1 << 20).max(MIN_UPLOAD_PART_BYTES)
 }
 
 /// Completes the upload if `write_result` is `Ok`. Otherwise aborts the upload, because stores keep and bill for

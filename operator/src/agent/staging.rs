@@ -92,13 +92,13 @@ pub(super) async fn download_to_staging<T>(
 ) -> Result<T, FetchError> {
     let chunks = unpack_stream(stream_raw_file(store, source), keys).await;
     let chunks = chunks.map_err(|why| FetchError::from_unpack_error(source, why))?;
-    stage_snapshot(chunks, source, staging, staged_name, verify).await
+    write_snapshot_to_staging(chunks, source, staging, staged_name, verify).await
 }
 
 /// Writes the snapshot in `chunks` to the file `staged_name` in `staging`. `source` names the snapshot in errors.
 ///
 /// `verify` receives the result of the checksum check. If `verify` returns an error, the file is discarded.
-pub(super) async fn stage_snapshot<T>(
+pub(super) async fn write_snapshot_to_staging<T>(
     mut chunks: ChunkStream,
     source: &Path,
     staging: &Arc<dyn ObjectStore>,

@@ -8,7 +8,7 @@ use futures::TryStreamExt;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload, path::Path};
 
 use super::{
-    Manifest,
+    BackupManifest,
     backup_error::BackupError,
     manifest::{MANIFEST_SUFFIX, replace_suffix},
     packing::CompressingEncryptor,
@@ -22,7 +22,7 @@ pub(super) async fn upload_snapshot(
     file: &Path,
     mut packer: CompressingEncryptor,
     store: &Arc<dyn ObjectStore>,
-    manifest: &Manifest,
+    manifest: &BackupManifest,
 ) -> Result<(), BackupError> {
     let failed = |error| BackupError::Upload(manifest.path.clone(), error);
     let path = snapshot_path(manifest)?;
@@ -55,7 +55,7 @@ pub(super) async fn upload_snapshot(
 }
 
 /// Returns the snapshot's path in the store. `manifest.path` is already percent-encoded, so it is not encoded again.
-fn snapshot_path(manifest: &Manifest) -> Result<Path, BackupError> {
+fn snapshot_path(manifest: &BackupManifest) -> Result<Path, BackupError> {
     let path = Path::parse(&manifest.path);
     path.map_err(|error| BackupError::Upload(manifest.path.clone(), error.into()))
 }
@@ -63,7 +63,7 @@ fn snapshot_path(manifest: &Manifest) -> Result<Path, BackupError> {
 /// Uploads the manifest. The backup counts as complete from then on.
 pub(super) async fn upload_manifest(
     store: &Arc<dyn ObjectStore>,
-    manifest: &Manifest,
+    manifest: &BackupManifest,
 ) -> Result<(), BackupError> {
     let path =
         replace_suffix(&snapshot_path(manifest)?, manifest.snapshot_suffix(), MANIFEST_SUFFIX);

@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::{
     ENCRYPTED_SUFFIX,
     input::{ParsedSpec, spec_schema},
-    make_crd_installable, schema,
+    prepare_crd_for_installation, schema,
     store::Store,
 };
 
@@ -134,7 +134,7 @@ pub struct EtcdBackupStatus {
     pub authentication: Option<bool>,
     /// Time at which the backup completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub completed: Option<Time>,
 }
 
@@ -184,7 +184,7 @@ impl EtcdBackup {
 
     /// Whether this object is a copy of an earlier EtcdBackup. A copy keeps the original's request time in the
     /// `asked-at` annotation, so that time is before the copy's creation timestamp.
-    pub(crate) fn is_copied_object(&self) -> bool {
+    pub(crate) fn is_copy_of_earlier_backup(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }
 }
@@ -214,5 +214,5 @@ impl BackupPhase {
 /// The CustomResourceDefinition of [`EtcdBackup`].
 #[must_use]
 pub fn backup_crd() -> CustomResourceDefinition {
-    make_crd_installable(EtcdBackup::crd())
+    prepare_crd_for_installation(EtcdBackup::crd())
 }

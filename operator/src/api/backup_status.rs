@@ -15,18 +15,18 @@ pub struct BackupStatus {
     pub last: Option<String>,
     /// Point in time that the data in the latest backup reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub time: Option<Time>,
     /// Revision up to which the latest backup contains every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
     /// Scheduled time of the last backup that was started by the cron schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub scheduled: Option<Time>,
     /// Time at which the next scheduled backup is due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub next: Option<Time>,
     /// Status of the last restore test (drill).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,7 +44,7 @@ pub struct ContinuousStatus {
     pub following: bool,
     /// Earliest time available for point-in-time recovery. Times older than `keep` may no longer be available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub since: Option<Time>,
 }
 
@@ -54,14 +54,14 @@ pub struct ContinuousStatus {
 pub struct DrillStatus {
     /// Scheduled time of the most recently started restore test (drill).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub scheduled: Option<Time>,
     /// The backup that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
     /// Time at which the drill finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub ended: Option<Time>,
     /// Whether the restored cluster had everything that was backed up.
     #[serde(default, skip_serializing_if = "Option::is_none")]

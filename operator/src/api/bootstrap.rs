@@ -74,7 +74,7 @@ pub struct Restore {
     /// default, the whole backup is restored. With `from: latest`, the default also includes all later writes that
     /// continuous backup has stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::integer_or_string")]
+    #[schemars(schema_with = "schema::restore_target_schema")]
     pub to: Option<serde_json::Value>,
     /// Secret with the `age-keygen` key files that decrypt the backup. Defaults to `spec.backup.identitySecretRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -26,7 +26,7 @@ pub struct ClientService {
     /// Fields to set in the Service's spec, for example `type: LoadBalancer`. The operator manages the selector and
     /// ports.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    #[schemars(schema_with = "schema::anything")]
+    #[schemars(schema_with = "schema::free_form_object_schema")]
     pub spec: Map<String, Value>,
 }
 

@@ -101,7 +101,7 @@ pub struct EtcdClusterSpec {
     /// Resource requests and limits of each member's container. A memory limit also sets GOMEMLIMIT, to
     /// 90 % of it.
     #[serde(default = "default_resources")]
-    #[schemars(schema_with = "schema::resources")]
+    #[schemars(schema_with = "schema::resources_schema")]
     pub resources: ResourceRequirements,
 
     /// Configuration options of etcd.
@@ -189,7 +189,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         spec.refused = input.collect_errors(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
-            spec.pod_template = spec.pod_template.with_spec_fields_hoisted();
+            spec.pod_template = spec.pod_template.with_normalized_field_locations();
         }
         spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)

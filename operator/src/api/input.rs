@@ -25,7 +25,7 @@ const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
 const SCALAR_SHORTHAND_FIELDS: [&str; 2] = ["name", "size"];
 
 /// The largest edit distance at which a field name is taken for a misspelling of another.
-const MAX_TYPOS: usize = 2;
+const MAX_TYPO_EDIT_DISTANCE: usize = 2;
 
 pub(super) const QUANTITY_FORMAT: &str = "quantity";
 
@@ -79,7 +79,7 @@ impl ParsedSpec {
             Err(error) => {
                 let path = format!("spec.{field}");
                 let message = format!("{path} is invalid: {error}");
-                SpecError::new(&path, &message).add_to(&mut self.errors);
+                SpecError::new(&path, &message).append_to_capped_list(&mut self.errors);
                 None
             }
         }
@@ -90,7 +90,11 @@ impl ParsedSpec {
         self,
         validate: impl FnOnce() -> Vec<SpecError>,
     ) -> Vec<SpecError> {
-        if self.errors.is_empty() { SpecError::bounded_list(validate()) } else { self.errors }
+        if self.errors.is_empty() {
+            SpecError::truncate_with_summary(validate())
+        } else {
+            self.errors
+        }
     }
 }
 
@@ -99,7 +103,7 @@ struct SpecParser<'a>(&'a mut Vec<SpecError>);
 
 impl SpecParser<'_> {
     fn record_field_error(&mut self, path: &str, message: String) -> Option<Value> {
-        SpecError::new(path, &message).add_to(self.0);
+        SpecError::new(path, &message).append_to_capped_list(self.0);
         None
     }
 
@@ -146,9 +150,9 @@ impl SpecParser<'_> {
                 Map::from_iter([(name.to_owned(), bare)])
             }
         };
-        let before = SpecError::total(self.0);
+        let before = SpecError::total_error_count(self.0);
         let mut read = Map::new();
-        for (name, value) in drop_shadowing_defaults(written, schema) {
+        for (name, value) in drop_defaults_of_miscapitalized_fields(written, schema) {
             let Some((name, schema)) = self.resolve_field(name, schema, path) else { continue };
             let path = format!("{path}.{name}");
             // String values in maps, such as labels and annotations, are kept verbatim.
@@ -160,7 +164,7 @@ impl SpecParser<'_> {
         let required = schema["required"].as_array().into_iter().flatten();
         let mut missing = required.filter_map(Value::as_str).filter(|it| !read.contains_key(*it));
         match missing.next() {
-            Some(_) if SpecError::total(self.0) > before => None,
+            Some(_) if SpecError::total_error_count(self.0) > before => None,
             Some(name) => self.record_field_error(path, format!("{path}.{name} is missing")),
             None => Some(Value::Object(read)),
         }
@@ -289,7 +293,10 @@ impl SpecParser<'_> {
 ///
 /// For example, the user writes `Size: 5`. With an older CRD, the API server finds no `size` and adds the default
 /// `size: 3`. This function removes `size: 3`, so that the user's value applies.
-fn drop_shadowing_defaults(mut fields: Map<String, Value>, schema: &Value) -> Map<String, Value> {
+fn drop_defaults_of_miscapitalized_fields(
+    mut fields: Map<String, Value>,
+    schema: &Value,
+) -> Map<String, Value> {
     let Some(known) = schema["properties"].as_object() else { return fields };
     let is_shadowing = |name: &&String| {
         fields.get(*name) == known[*name].get("default")
@@ -333,7 +340,7 @@ fn parse_number_with_unit(text: &str, path: &str) -> Option<i64> {
 /// Whether `name` is `known_name` or a likely misspelling of it. Ignores case, and allows an edit distance of at most 2
 /// (less for short names).
 pub(super) fn is_similar_name(name: &str, known_name: &str) -> bool {
-    if name.len().abs_diff(known_name.len()) > MAX_TYPOS {
+    if name.len().abs_diff(known_name.len()) > MAX_TYPO_EDIT_DISTANCE {
         return false;
     }
     let (name, known_name) = (name.to_ascii_lowercase(), known_name.to_ascii_lowercase());
@@ -347,7 +354,7 @@ pub(super) fn is_similar_name(name: &str, known_name: &str) -> bool {
         }
     }
     let distance = row.last().copied().unwrap_or_default();
-    distance <= MAX_TYPOS && distance * 2 < known_name.len()
+    distance <= MAX_TYPO_EDIT_DISTANCE && distance * 2 < known_name.len()
 }
 
 #[cfg(test)]

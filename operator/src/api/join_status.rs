@@ -21,7 +21,7 @@ pub struct JoinStatus {
     /// Time at which the operator saw the user's approval to remove the joined cluster's original members. The operator
     /// removes those members only after a newer backup has completed. Absent if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub removal_approved_at: Option<Time>,
 }
 

@@ -7,7 +7,7 @@
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
 /// Infers an EtcdBackup's `status.reason` from its `status.message`.
-pub(crate) fn backup_wait_reason(message: &str) -> BackupWaitReason {
+pub(crate) fn infer_backup_wait_reason(message: &str) -> BackupWaitReason {
     use BackupWaitReason::*;
     let fragments = [
         ("nothing leads to", RestoreSourceUnusable),
@@ -35,7 +35,7 @@ pub(crate) fn is_api_request_failure(message: &str) -> bool {
 }
 
 /// Whether the conditions say that a restore is being reverted.
-pub(crate) fn reports_restore_reverting(status: &EtcdClusterStatus) -> bool {
+pub(crate) fn is_restore_being_reverted(status: &EtcdClusterStatus) -> bool {
     let text = "taken back: the cluster starts as it was once the first member has stopped";
     status.conditions.iter().any(|it| it.type_ == PROGRESSING && it.message.contains(text))
 }
@@ -83,7 +83,7 @@ mod tests {
             ("attempt 3 failed: Evicted: full", AttemptFailed),
             ("ErrImagePull", NotStarted),
         ] {
-            assert_eq!(backup_wait_reason(message), reason, "{message}");
+            assert_eq!(infer_backup_wait_reason(message), reason, "{message}");
         }
     }
 
@@ -97,7 +97,7 @@ mod tests {
         let read = |kind: &str, message: &str| {
             let status = with_condition(kind, message);
             let failure = reported_restore_failure(&status);
-            (failure, reports_restore_reverting(&status), mentions_quorum_recovery(&status))
+            (failure, is_restore_being_reverted(&status), mentions_quorum_recovery(&status))
         };
         assert_eq!(read(DEGRADED, failed), (Some("no bucket".into()), false, false));
         assert_eq!(read(PROGRESSING, reverting), (None, true, false));

@@ -60,7 +60,7 @@ const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 ///
 /// To allow for daylight saving changes, the search may have to skip four hours of occurrences (twice `MAX_DST_SHIFT`).
 /// At one per minute, that is 240.
-const MAX_CRON_OCCURRENCES: usize = 300;
+const MAX_CRON_OCCURRENCES_TO_SEARCH: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MaintenanceWindowState {
@@ -88,11 +88,13 @@ impl MaintenanceWindow {
         let (from, until) = (wall(now) - MAX_DST_SHIFT, wall(now) + MAX_DST_SHIFT);
         let previous = |time: &Timestamp| schedule.last_at_or_before(*time - ONE_SECOND);
         let earlier = successors(schedule.last_at_or_before(until), previous);
-        let opened =
-            earlier.take(MAX_CRON_OCCURRENCES).find(|it| instant(*it).is_some_and(|it| it <= now));
+        let opened = earlier
+            .take(MAX_CRON_OCCURRENCES_TO_SEARCH)
+            .find(|it| instant(*it).is_some_and(|it| it <= now));
         let ends = opened.and_then(|it| instant(it.checked_add(length).ok()?));
         let later = successors(schedule.next_after(from), |it| schedule.next_after(*it));
-        let opens = || later.take(MAX_CRON_OCCURRENCES).filter_map(instant).find(|it| *it > now);
+        let opens =
+            || later.take(MAX_CRON_OCCURRENCES_TO_SEARCH).filter_map(instant).find(|it| *it > now);
         Ok(match ends {
             Some(ends) if now < ends => MaintenanceWindowState::Open,
             _ => MaintenanceWindowState::Closed(opens()),

@@ -70,7 +70,7 @@ pub(crate) use encryption::{
     ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, contains_age_secret_key, parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
-pub(crate) use flags::{extra_wal_bytes, render_flags};
+pub(crate) use flags::{render_flags, wal_bytes_above_default};
 pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};
@@ -82,9 +82,9 @@ pub(crate) use spec_error::SpecError;
 pub use status::{EtcdClusterStatus, MemberRole, MemberStatus, PendingApproval, Phase};
 pub use storage::{RetentionPolicy, Storage};
 pub use store::{
-    AzureStore, GcsStore, S3Store, STORE_CA_FILE_ENV_VAR, STORE_CA_KEY, STORE_PROXY_ENV_VAR,
-    STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping, SecretReference, ServerSideEncryption, Store,
-    VolumeStore,
+    AzureStore, GcsStore, S3Store, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR,
+    STORE_PROXY_ENV_VAR, STORE_TOKEN_FILE_ENV_VAR, SecretKeyMapping, SecretReference,
+    ServerSideEncryption, Store, VolumeStore,
 };
 pub use tenant_policy::TenantPolicy;
 pub use tls::{IssuerReference, PeerConnections, TlsMode, TlsOptions, TlsStatus};
@@ -101,7 +101,7 @@ pub(crate) const CRD_REVISION: u32 = 34;
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]
 pub fn cluster_crd() -> CustomResourceDefinition {
-    make_crd_installable(EtcdCluster::crd())
+    prepare_crd_for_installation(EtcdCluster::crd())
 }
 
 /// Every CustomResourceDefinition that the operator needs.
@@ -114,7 +114,7 @@ pub fn crds() -> [CustomResourceDefinition; 3] {
 ///
 /// One annotation records the schema revision. The others stop Argo CD, Flux and Helm from deleting the CRD, which
 /// would also delete every object of its kind.
-fn make_crd_installable(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+fn prepare_crd_for_installation(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let annotations = [
         (CRD_REVISION_ANNOTATION, CRD_REVISION.to_string().as_str()),
         ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
@@ -123,7 +123,7 @@ fn make_crd_installable(mut crd: CustomResourceDefinition) -> CustomResourceDefi
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()));
     crd.metadata.annotations = Some(annotations.into());
-    permissive_crd::relax_crd(crd)
+    permissive_crd::relax_crd_validation(crd)
 }
 
 /// Returns the strict `spec` schema of each resource, in the order of [`crds`]. The installed CRDs are more permissive.

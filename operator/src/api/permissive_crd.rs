@@ -32,7 +32,8 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
 
 /// Field names used to recognize the objects that have a scalar shorthand. For example, `clusterRef` has the field
 /// `name`, and can be shortened to `clusterRef: demo`. `tls` has `mode`, and can be shortened to `tls: true`.
-const FIELDS_OF_SHORTHAND_OBJECTS: [&str; 5] = ["clientsFrom", "mode", "name", "schedule", "size"];
+const FIELDS_INDICATING_SCALAR_SHORTHAND: [&str; 5] =
+    ["clientsFrom", "mode", "name", "schedule", "size"];
 
 /// The `spec` fields whose defaults stay in the installed CRD, because `kubectl get` and `kubectl scale` need a value.
 const FIELDS_WITH_CRD_DEFAULTS: [&str; 2] = ["size", "version"];
@@ -56,7 +57,9 @@ fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     }
 }
 
-pub(super) fn relax_crd(definition: CustomResourceDefinition) -> CustomResourceDefinition {
+pub(super) fn relax_crd_validation(
+    definition: CustomResourceDefinition,
+) -> CustomResourceDefinition {
     let mut relaxed = json!(definition);
     let retained = enforced_schema_keywords(&definition.spec.names.kind);
     for version in relaxed["spec"]["versions"].as_array_mut().into_iter().flatten() {
@@ -117,7 +120,7 @@ fn relax_schema(schema: &mut Value, kept_keywords: &[&str]) {
     let has = |name: &&str| schema.get("properties").is_some_and(|it| it.get(*name).is_some());
     let is_group = schema.get("type") == Some(&json!("object"));
     let is_type_removed = !kept_keywords.contains(&"type")
-        && (!is_group || FIELDS_OF_SHORTHAND_OBJECTS.iter().any(has));
+        && (!is_group || FIELDS_INDICATING_SCALAR_SHORTHAND.iter().any(has));
     append_type_hint(schema, is_type_removed);
     let dropped = VALIDATION_KEYWORDS.iter().filter(|keyword| !kept_keywords.contains(keyword));
     dropped.for_each(|keyword| drop(schema.remove(*keyword)));

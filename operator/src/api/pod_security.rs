@@ -12,47 +12,47 @@ use serde_json::{Map, Value, json};
 use super::{PodTemplate, field_selector::select_fields};
 
 /// A field pattern (see [`select_fields`]), a predicate for the allowed values, and the advice shown for a violation.
-type FieldRule = (&'static str, fn(&Value) -> bool, &'static str);
+type FieldSecurityRule = (&'static str, fn(&Value) -> bool, &'static str);
 
-const REMOVAL_ADVICE: &str = "remove it";
-const CONFINED_PROFILE_ADVICE: &str = "use RuntimeDefault or Localhost";
+const REMOVE_SETTING_ADVICE: &str = "remove it";
+const SECURITY_PROFILE_TYPE_ADVICE: &str = "use RuntimeDefault or Localhost";
 
-const POD_RULES: [FieldRule; 4] = [
-    ("hostNetwork", is_false, REMOVAL_ADVICE),
-    ("hostPID", is_false, REMOVAL_ADVICE),
-    ("hostIPC", is_false, REMOVAL_ADVICE),
+const POD_RULES: [FieldSecurityRule; 4] = [
+    ("hostNetwork", is_false, REMOVE_SETTING_ADVICE),
+    ("hostPID", is_false, REMOVE_SETTING_ADVICE),
+    ("hostIPC", is_false, REMOVE_SETTING_ADVICE),
     ("nodeName", is_empty, "use nodeSelector or affinity"),
 ];
 
-const CONTAINER_RULES: [FieldRule; 11] = [
-    ("ports[].hostPort", |it| *it == 0, REMOVAL_ADVICE),
-    ("livenessProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
-    ("livenessProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
-    ("readinessProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
-    ("readinessProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
-    ("startupProbe.httpGet.host", is_empty, REMOVAL_ADVICE),
-    ("startupProbe.tcpSocket.host", is_empty, REMOVAL_ADVICE),
-    ("lifecycle.postStart.httpGet.host", is_empty, REMOVAL_ADVICE),
-    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVAL_ADVICE),
-    ("lifecycle.preStop.httpGet.host", is_empty, REMOVAL_ADVICE),
-    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVAL_ADVICE),
+const CONTAINER_RULES: [FieldSecurityRule; 11] = [
+    ("ports[].hostPort", |it| *it == 0, REMOVE_SETTING_ADVICE),
+    ("livenessProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("livenessProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("readinessProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("readinessProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("startupProbe.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("startupProbe.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("lifecycle.postStart.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("lifecycle.postStart.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("lifecycle.preStop.httpGet.host", is_empty, REMOVE_SETTING_ADVICE),
+    ("lifecycle.preStop.tcpSocket.host", is_empty, REMOVE_SETTING_ADVICE),
 ];
 
 /// The rules for the security context of the pod and of each container.
-const SECURITY_CONTEXT_RULES: [FieldRule; 13] = [
-    ("privileged", is_false, REMOVAL_ADVICE),
+const SECURITY_CONTEXT_RULES: [FieldSecurityRule; 13] = [
+    ("privileged", is_false, REMOVE_SETTING_ADVICE),
     ("allowPrivilegeEscalation", is_false, "set it to false"),
     ("runAsUser", |it| it.as_i64().is_some_and(|id| id > 0), "choose a user other than root"),
     ("runAsNonRoot", |it| *it == true, "set it to true"),
-    ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVAL_ADVICE),
-    ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVAL_ADVICE),
-    ("seccompProfile.type", is_confined_profile, CONFINED_PROFILE_ADVICE),
-    ("appArmorProfile.type", is_confined_profile, CONFINED_PROFILE_ADVICE),
-    ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVAL_ADVICE),
-    ("seLinuxOptions.user", is_empty, REMOVAL_ADVICE),
-    ("seLinuxOptions.role", is_empty, REMOVAL_ADVICE),
+    ("capabilities.add[]", |it| is_one_of(it, &BASELINE_CAPABILITIES), REMOVE_SETTING_ADVICE),
+    ("procMount", |it| is_one_of(it, &["", "Default"]), REMOVE_SETTING_ADVICE),
+    ("seccompProfile.type", is_confined_profile, SECURITY_PROFILE_TYPE_ADVICE),
+    ("appArmorProfile.type", is_confined_profile, SECURITY_PROFILE_TYPE_ADVICE),
+    ("seLinuxOptions.type", |it| is_one_of(it, &BASELINE_SELINUX_TYPES), REMOVE_SETTING_ADVICE),
+    ("seLinuxOptions.user", is_empty, REMOVE_SETTING_ADVICE),
+    ("seLinuxOptions.role", is_empty, REMOVE_SETTING_ADVICE),
     ("sysctls[].name", |it| is_one_of(it, &BASELINE_SYSCTLS), "remove that sysctl"),
-    ("windowsOptions.hostProcess", is_false, REMOVAL_ADVICE),
+    ("windowsOptions.hostProcess", is_false, REMOVE_SETTING_ADVICE),
 ];
 
 const BASELINE_CAPABILITIES: [&str; 13] = [
@@ -110,16 +110,16 @@ const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
 
 /// A callback that reports a forbidden setting. The arguments are the field's path, the problem and the fix, for
 /// example `("spec.podTemplate.spec.hostPID", "is true", "remove it")`.
-pub(super) type RejectFn<'a> = dyn FnMut(&str, &str, &str) + 'a;
+pub(super) type ReportViolationFn<'a> = dyn FnMut(&str, &str, &str) + 'a;
 
 impl PodTemplate {
     /// Calls `reject` for each privileged setting, such as `hostNetwork: true`. Checks the fields in both `podTemplate`
     /// and `podTemplate.spec`, and also works on an invalid template.
-    pub(super) fn find_privileged_settings(&self, reject: &mut RejectFn<'_>) {
+    pub(super) fn reject_privileged_settings(&self, reject: &mut ReportViolationFn<'_>) {
         let path = "spec.podTemplate.spec";
         if let Value::Object(context) = json!(self.security_context) {
             let path = "spec.podTemplate.securityContext";
-            check_rules(&context, path, &SECURITY_CONTEXT_RULES, reject);
+            reject_forbidden_field_values(&context, path, &SECURITY_CONTEXT_RULES, reject);
         }
         // Such a pod would preempt the members of other tenants.
         let classes = self
@@ -134,15 +134,15 @@ impl PodTemplate {
                 "choose a PriorityClass that is not reserved for the system",
             );
         }
-        check_rules(&self.spec, path, &POD_RULES, reject);
+        reject_forbidden_field_values(&self.spec, path, &POD_RULES, reject);
         check_security_context(&self.spec, path, reject);
         for (path, container) in self.all_containers() {
-            check_rules(container, &path, &CONTAINER_RULES, reject);
+            reject_forbidden_field_values(container, &path, &CONTAINER_RULES, reject);
             check_security_context(container, &path, reject);
         }
         check_volume_types(&self.spec, path, reject);
         if let Some(directive) = find_patch_directive(&self.spec) {
-            reject(path, &format!("has the patch directive {directive}"), REMOVAL_ADVICE);
+            reject(path, &format!("has the patch directive {directive}"), REMOVE_SETTING_ADVICE);
         }
         for (key, profile) in &self.metadata.annotations {
             let is_confined = ["", "runtime/default", "docker/default"].contains(&profile.as_str())
@@ -156,11 +156,11 @@ impl PodTemplate {
     }
 }
 
-fn check_rules(
+fn reject_forbidden_field_values(
     object: &Map<String, Value>,
     path: &str,
-    rules: &[FieldRule],
-    reject: &mut RejectFn<'_>,
+    rules: &[FieldSecurityRule],
+    reject: &mut ReportViolationFn<'_>,
 ) {
     for &(pattern, is_allowed, advice) in rules {
         for (path, value) in select_fields(object, path, pattern) {
@@ -171,13 +171,22 @@ fn check_rules(
     }
 }
 
-fn check_security_context(owner: &Map<String, Value>, path: &str, reject: &mut RejectFn<'_>) {
+fn check_security_context(
+    owner: &Map<String, Value>,
+    path: &str,
+    reject: &mut ReportViolationFn<'_>,
+) {
     if let Some(Value::Object(context)) = owner.get("securityContext") {
-        check_rules(context, &format!("{path}.securityContext"), &SECURITY_CONTEXT_RULES, reject);
+        reject_forbidden_field_values(
+            context,
+            &format!("{path}.securityContext"),
+            &SECURITY_CONTEXT_RULES,
+            reject,
+        );
     }
 }
 
-fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut RejectFn<'_>) {
+fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut ReportViolationFn<'_>) {
     for (path, volume) in select_fields(pod, path, "volumes[]") {
         let fields = volume.as_object().into_iter().flatten();
         let mut types = fields.filter(|(name, value)| *name != "name" && !value.is_null());
@@ -229,7 +238,7 @@ mod tests {
     fn rejected_paths(template: Value) -> Vec<String> {
         let template: PodTemplate = serde_json::from_value(template).unwrap();
         let mut paths = Vec::new();
-        template.find_privileged_settings(&mut |path, _, _| paths.push(path.to_owned()));
+        template.reject_privileged_settings(&mut |path, _, _| paths.push(path.to_owned()));
         paths
     }
 

@@ -47,14 +47,14 @@ const RESERVED_POD_FIELDS: [&str; 7] = [
     "subdomain",
 ];
 
-const ALLOWED_CONTAINER_FIELDS: [&str; 5] =
+const CUSTOMIZABLE_ETCD_CONTAINER_FIELDS: [&str; 5] =
     ["env", "envFrom", "lifecycle", "volumeDevices", "volumeMounts"];
 
 impl PodTemplate {
     /// Returns a copy with `podTemplate.spec.affinity` moved to `podTemplate.affinity`, and likewise for every other
     /// field that users may write in either place.
     #[must_use]
-    pub(crate) fn with_spec_fields_hoisted(&self) -> Self {
+    pub(crate) fn with_normalized_field_locations(&self) -> Self {
         if !TOP_LEVEL_POD_SPEC_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
             return self.clone();
         }
@@ -82,14 +82,15 @@ impl PodTemplate {
         let containers = array_items(&self.spec, "containers");
         for container in containers.filter(|it| it["name"] == ETCD_CONTAINER) {
             let mut fields = container.as_object().into_iter().flat_map(Map::keys);
-            let other =
-                fields.find(|it| *it != "name" && !ALLOWED_CONTAINER_FIELDS.contains(&it.as_str()));
+            let other = fields.find(|it| {
+                *it != "name" && !CUSTOMIZABLE_ETCD_CONTAINER_FIELDS.contains(&it.as_str())
+            });
             errors.extend(other.map(|field| {
                 format!(
                     "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container, \
                      which accepts only the fields {}. For other settings, use spec.image, spec.resources or \
                      spec.options",
-                    ALLOWED_CONTAINER_FIELDS.join(", ")
+                    CUSTOMIZABLE_ETCD_CONTAINER_FIELDS.join(", ")
                 )
             }));
             let mut variables = container["env"].as_array().into_iter().flatten();
@@ -146,7 +147,7 @@ impl PodTemplate {
 
     /// Whether the template adds sidecars (including native sidecars) or readiness gates. These can make a pod unready
     /// while etcd itself is ready.
-    pub(crate) fn has_extra_readiness_checks(&self) -> bool {
+    pub(crate) fn has_sidecars_or_readiness_gates(&self) -> bool {
         let mut init_containers = array_items(&self.spec, "initContainers");
         self.sidecars().next().is_some()
             || init_containers.any(|it| it["restartPolicy"] == "Always")
@@ -156,7 +157,7 @@ impl PodTemplate {
     /// Merges the user's pod spec into `pod`, the pod spec that the operator generated.
     pub(crate) fn merge_into_pod(&self, pod: &mut Value, data_volume: &str) {
         let mut spec = json!(self.spec);
-        strip_zero_values(&mut spec);
+        strip_empty_and_false_fields(&mut spec);
         if !array_items(&self.spec, "volumes").any(|it| it["name"] == DATA_VOLUME_ALIAS) {
             resolve_data_volume_alias(&mut spec, data_volume);
         }
@@ -218,7 +219,7 @@ fn resolve_data_volume_alias(spec: &mut Value, data_volume: &str) {
 
 /// Removes the empty strings and `false` values that the API server omits when it stores a pod spec. Otherwise the
 /// desired spec would never equal the stored one.
-fn strip_zero_values(value: &mut Value) {
+fn strip_empty_and_false_fields(value: &mut Value) {
     const FIELDS_OMITTED_WHEN_FALSE: [&str; 7] =
         ["hostIPC", "hostNetwork", "hostPID", "readOnly", "stdin", "stdinOnce", "tty"];
     match value {
@@ -227,9 +228,9 @@ fn strip_zero_values(value: &mut Value) {
                 *value != ""
                     && !(*value == false && FIELDS_OMITTED_WHEN_FALSE.contains(&name.as_str()))
             });
-            fields.values_mut().for_each(strip_zero_values);
+            fields.values_mut().for_each(strip_empty_and_false_fields);
         }
-        Value::Array(items) => items.iter_mut().for_each(strip_zero_values),
+        Value::Array(items) => items.iter_mut().for_each(strip_empty_and_false_fields),
         _ => {}
     }
 }
@@ -241,7 +242,7 @@ fn array_items<'a>(spec: &'a Map<String, Value>, field: &str) -> impl Iterator<I
 /// Merges the user's settings for the `etcd` container into the container that the operator generated. Lists such as
 /// `env` are appended to. The user cannot override the `POD_NAME` variable.
 fn merge_etcd_container(generated: &mut Value, overrides: &Value) {
-    for field in ALLOWED_CONTAINER_FIELDS {
+    for field in CUSTOMIZABLE_ETCD_CONTAINER_FIELDS {
         match (field, &overrides[field]) {
             (_, Value::Null) => {}
             ("env", Value::Array(variables)) => {
@@ -336,7 +337,7 @@ mod tests {
     fn top_level_fields_are_also_accepted_under_spec() {
         let template =
             template(json!({"priorityClassName": "high", "nodeSelector": {"disk": "ssd"}}));
-        let normalized = template.with_spec_fields_hoisted();
+        let normalized = template.with_normalized_field_locations();
         assert_eq!(normalized.priority_class_name.as_deref(), Some("high"));
         assert_eq!(normalized.node_selector["disk"], "ssd");
         assert!(normalized.spec.is_empty());
@@ -377,8 +378,10 @@ mod tests {
     #[test]
     fn a_native_sidecar_counts_for_readiness() {
         let mut container = json!({"name": "proxy", "image": "proxy:1"});
-        assert!(!template(json!({"initContainers": [container]})).has_extra_readiness_checks());
+        assert!(
+            !template(json!({"initContainers": [container]})).has_sidecars_or_readiness_gates()
+        );
         container["restartPolicy"] = json!("Always");
-        assert!(template(json!({"initContainers": [container]})).has_extra_readiness_checks());
+        assert!(template(json!({"initContainers": [container]})).has_sidecars_or_readiness_gates());
     }
 }

@@ -42,17 +42,17 @@ pub struct PodTemplate {
 
     /// Tolerations of the member pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "schema::tolerations")]
+    #[schemars(schema_with = "schema::tolerations_schema")]
     pub tolerations: Vec<Toleration>,
 
     /// Affinity of the member pods. If podAntiAffinity is unset, members prefer to run on different nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::affinity")]
+    #[schemars(schema_with = "schema::affinity_schema")]
     pub affinity: Option<Affinity>,
 
     /// Topology spread constraints of the member pods. By default, members are spread over zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::topology_spread_constraints")]
+    #[schemars(schema_with = "schema::topology_spread_constraints_schema")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 
     /// PriorityClass of the member pods.
@@ -63,19 +63,19 @@ pub struct PodTemplate {
     /// Security context of the member pods. By default, etcd runs as user and group 65532. Setting this field removes
     /// that default. On OpenShift, set it to `{}` so that the platform can assign the IDs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::security_context")]
+    #[schemars(schema_with = "schema::security_context_schema")]
     pub security_context: Option<PodSecurityContext>,
 
     /// Secrets for pulling the etcd image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "schema::pull_secrets")]
+    #[schemars(schema_with = "schema::image_pull_secrets_schema")]
     pub image_pull_secrets: Vec<LocalObjectReference>,
 
     /// Any other PodSpec field, such as sidecar containers, volumes or serviceAccountName. To add env, envFrom,
     /// lifecycle or volumeMounts to the etcd container, list a container named `etcd`. To mount the data volume, use
     /// the volume name `data`. etcd ignores ETCD_* variables, even from envFrom: use spec.options instead.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
-    #[schemars(schema_with = "schema::anything")]
+    #[schemars(schema_with = "schema::free_form_object_schema")]
     pub spec: Map<String, Value>,
 }
 

@@ -33,12 +33,12 @@ const CONTAINER_REFERENCE_FIELDS: [&str; 4] = [
 ];
 
 /// A spec field that refers to a Kubernetes object, as (field path, object name).
-pub(super) type Reference<'a> = (String, &'a str);
+pub(super) type ObjectNameField<'a> = (String, &'a str);
 
 /// Returns an error for each reference whose name is not a valid Kubernetes object name. Empty names are skipped,
 /// because they mean that an optional reference is unset.
 pub(super) fn object_name_errors<'a>(
-    references: impl IntoIterator<Item = Reference<'a>>,
+    references: impl IntoIterator<Item = ObjectNameField<'a>>,
 ) -> Vec<SpecError> {
     let invalid = references.into_iter().filter(|(_, it)| !it.is_empty() && !is_object_name(it));
     let errors = invalid.map(|(path, name)| {
@@ -63,16 +63,19 @@ fn is_object_name(name: &str) -> bool {
     name.len() <= MAX_OBJECT_NAME_LENGTH && name.split('.').all(is_label)
 }
 
-fn reference<'a>(path: &str, name: Option<&'a String>) -> Option<Reference<'a>> {
+fn object_name_field<'a>(path: &str, name: Option<&'a String>) -> Option<ObjectNameField<'a>> {
     name.map(|name| (path.to_owned(), name.as_str()))
 }
 
-fn secret_reference<'a>(path: &str, secret: Option<&'a SecretReference>) -> Option<Reference<'a>> {
+fn secret_reference<'a>(
+    path: &str,
+    secret: Option<&'a SecretReference>,
+) -> Option<ObjectNameField<'a>> {
     secret.map(|it| (format!("{path}.name"), it.name.as_str()))
 }
 
 impl EtcdClusterSpec {
-    pub(crate) fn reference_errors(&self) -> Vec<SpecError> {
+    pub(crate) fn invalid_object_name_errors(&self) -> Vec<SpecError> {
         let (tls, backup) = (self.tls.as_ref(), self.backup.as_ref());
         let restore = self.bootstrap.as_ref().map(|it| &it.restore);
         let issuer = tls.and_then(|it| it.issuer_ref.as_ref()).map(|it| &it.name);
@@ -81,11 +84,14 @@ impl EtcdClusterSpec {
         let restore_keys = restore.and_then(|it| it.identity_secret_ref.as_ref());
         let join = self.bootstrap.as_ref().and_then(|it| it.join.as_ref()?.secret_ref.as_ref());
         let single = [
-            reference("spec.storage.storageClassName", self.storage.storage_class_name.as_ref()),
+            object_name_field(
+                "spec.storage.storageClassName",
+                self.storage.storage_class_name.as_ref(),
+            ),
             secret_reference("spec.tls.secretRef", tls.and_then(|it| it.secret_ref.as_ref())),
-            reference("spec.tls.issuerRef.name", issuer),
+            object_name_field("spec.tls.issuerRef.name", issuer),
             secret_reference("spec.backup.identitySecretRef", backup_keys),
-            reference("spec.bootstrap.restore.backupRef.name", source),
+            object_name_field("spec.bootstrap.restore.backupRef.name", source),
             secret_reference("spec.bootstrap.restore.identitySecretRef", restore_keys),
             secret_reference("spec.bootstrap.join.secretRef", join),
         ];
@@ -105,12 +111,12 @@ impl EtcdClusterSpec {
 impl PodTemplate {
     /// Returns the template's references to Kubernetes objects, such as Secrets and ConfigMaps.
     ///
-    /// Call [`Self::with_spec_fields_hoisted`] first, because this method does not look for `priorityClassName` or
+    /// Call [`Self::with_normalized_field_locations`] first, because this method does not look for `priorityClassName` or
     /// `imagePullSecrets` in `podTemplate.spec`.
-    fn references(&self) -> Vec<Reference<'_>> {
+    fn references(&self) -> Vec<ObjectNameField<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();
-        let class = reference("spec.podTemplate.priorityClassName", class);
+        let class = object_name_field("spec.podTemplate.priorityClassName", class);
         let secrets = self.image_pull_secrets.iter().enumerate();
         let secrets = secrets
             .map(|(at, it)| (format!("{path}.imagePullSecrets[{at}].name"), it.name.as_str()));
@@ -130,7 +136,7 @@ impl PodTemplate {
 
 impl Store {
     /// Returns the references to Secrets, ServiceAccounts and claims in the store at `path`.
-    pub(super) fn references(&self, path: &str) -> Vec<Reference<'_>> {
+    pub(super) fn references(&self, path: &str) -> Vec<ObjectNameField<'_>> {
         let names = [
             (
                 "s3.credentialsSecretRef.name",
@@ -148,18 +154,18 @@ impl Store {
         ];
         let names = names
             .into_iter()
-            .filter_map(|(field, name)| reference(&format!("{path}.{field}"), name));
+            .filter_map(|(field, name)| object_name_field(&format!("{path}.{field}"), name));
         names.chain(self.service_account_references(path)).collect()
     }
 
-    pub(super) fn service_account_references(&self, path: &str) -> Vec<Reference<'_>> {
+    pub(super) fn service_account_references(&self, path: &str) -> Vec<ObjectNameField<'_>> {
         let names = [
             ("s3", self.s3.as_ref().and_then(|it| it.service_account_name.as_ref())),
             ("gcs", self.gcs.as_ref().and_then(|it| it.service_account_name.as_ref())),
             ("azure", self.azure.as_ref().and_then(|it| it.service_account_name.as_ref())),
         ];
         let field = |kind: &str| format!("{path}.{kind}.serviceAccountName");
-        names.into_iter().filter_map(|(kind, name)| reference(&field(kind), name)).collect()
+        names.into_iter().filter_map(|(kind, name)| object_name_field(&field(kind), name)).collect()
     }
 }
 
@@ -173,7 +179,7 @@ mod tests {
     fn errors(spec: Value) -> String {
         let spec: EtcdClusterSpec = serde_json::from_value(spec).unwrap();
         assert_eq!(spec.refused, [], "the rule must not make a running cluster's spec invalid");
-        spec.reference_errors().join("; ")
+        spec.invalid_object_name_errors().join("; ")
     }
 
     #[test]

@@ -18,11 +18,11 @@ pub struct RestoreStatus {
     pub phase: RestorePhase,
     /// When the operator first saw the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub requested_at: Option<Time>,
     /// Time since which the restore has been blocked by a problem that the user must fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub blocked_since: Option<Time>,
     /// Details about the restore: why the request is blocked or rejected, or why the last attempt failed. After a
     /// completed restore, the message lists any backups that had to be skipped.
@@ -34,7 +34,7 @@ pub struct RestoreStatus {
     /// Point in time that the data was restored to. Every write acknowledged up to this time is included. Absent if the
     /// restore source has no timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub time: Option<Time>,
 }
 

@@ -38,7 +38,7 @@ impl FromStr for RestoreTarget {
 /// Returns a hint to add the leading `@` if `name` looks like a restore target, such as `812344` or `latest`. Call this
 /// when a restore request matches no EtcdBackup.
 #[must_use]
-pub fn missing_prefix_hint(name: &str) -> Option<String> {
+pub fn missing_at_sign_hint(name: &str) -> Option<String> {
     let name = name.trim();
     let what = match name.parse::<RestoreTarget>() {
         Ok(RestoreTarget::Revision(_)) => "a revision",
@@ -91,10 +91,10 @@ mod tests {
     #[test]
     fn target_without_its_prefix_gets_a_hint() {
         for name in ["2026-12-20T10:03:00Z", "812344", "latest"] {
-            let hint = missing_prefix_hint(name).expect("a hint");
+            let hint = missing_at_sign_hint(name).expect("a hint");
             assert!(hint.contains(&format!("@{name}")), "{hint}");
         }
-        assert_eq!(missing_prefix_hint("demo-20261220-0600"), None);
+        assert_eq!(missing_at_sign_hint("demo-20261220-0600"), None);
     }
 
     #[test]

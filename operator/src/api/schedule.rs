@@ -45,7 +45,7 @@ impl FromStr for Schedule {
 /// Whether the cron `pattern` matches any real date and time. For example, `0 0 30 2 *` (30 February) does not.
 fn ever_fires(pattern: &CronPattern) -> bool {
     const LEAP_YEAR: i32 = 2024;
-    const COMMON_YEAR: i32 = 2025;
+    const NON_LEAP_YEAR: i32 = 2025;
     // Every date falls on every weekday in some year, and only February varies in length. So it is enough to try each
     // date with each weekday, and February with both lengths.
     let has_matching_day = |(year, month): (i32, u32)| {
@@ -54,7 +54,7 @@ fn ever_fires(pattern: &CronPattern) -> bool {
             days.any(|day| pattern.day_match(year, month, day, weekday) == Ok(true))
         })
     };
-    let months = (1..=12).map(|month| (LEAP_YEAR, month)).chain([(COMMON_YEAR, 2)]);
+    let months = (1..=12).map(|month| (LEAP_YEAR, month)).chain([(NON_LEAP_YEAR, 2)]);
     (0..60).any(|minute| pattern.minute_match(minute) == Ok(true))
         && (0..24).any(|hour| pattern.hour_match(hour) == Ok(true))
         && months.filter(|(_, month)| pattern.month_match(*month) == Ok(true)).any(has_matching_day)

@@ -9,13 +9,13 @@ use serde_json::Value;
 use super::input::{QUANTITY_FORMAT, RESTORE_TARGET_FORMAT};
 
 /// Schema of a Kubernetes quantity, such as `8Gi`.
-pub(super) fn quantity(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "string", "maxLength": 32, "format": QUANTITY_FORMAT})
 }
 
 /// Schema of `status.conditions`. The list is a map keyed by `type`, so another controller can add its own conditions
 /// with server-side apply and leave the operator's conditions alone.
-pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn conditions_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
         "items": kubernetes_type_schema("condition"),
@@ -25,12 +25,12 @@ pub(super) fn conditions(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Schema of a nullable timestamp.
-pub(super) fn time(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn timestamp_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "string", "format": "date-time", "nullable": true})
 }
 
 /// Schema of a restore target: an integer or a string.
-pub(super) fn integer_or_string(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn restore_target_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "anyOf": [{"type": "integer"}, {"type": "string"}],
         "x-kubernetes-int-or-string": true,
@@ -39,7 +39,7 @@ pub(super) fn integer_or_string(_: &mut SchemaGenerator) -> Schema {
 }
 
 /// Schema of a free-form object whose fields are never pruned.
-pub(super) fn anything(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn free_form_object_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
@@ -48,31 +48,31 @@ pub(super) fn string_map_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string"}})
 }
 
-pub(super) fn affinity(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn affinity_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("affinity")
 }
 
-pub(super) fn resources(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn resources_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("resources")
 }
 
-pub(super) fn network_policy_peers(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn network_policy_peers_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("networkPolicyPeers")
 }
 
-pub(super) fn tolerations(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn tolerations_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("tolerations")
 }
 
-pub(super) fn topology_spread_constraints(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn topology_spread_constraints_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("topologySpreadConstraints")
 }
 
-pub(super) fn security_context(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn security_context_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("securityContext")
 }
 
-pub(super) fn pull_secrets(_: &mut SchemaGenerator) -> Schema {
+pub(super) fn image_pull_secrets_schema(_: &mut SchemaGenerator) -> Schema {
     kubernetes_type_schema("imagePullSecrets")
 }
 

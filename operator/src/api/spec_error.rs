@@ -43,19 +43,19 @@ impl SpecError {
         path: &str,
         messages: impl IntoIterator<Item = String>,
     ) -> Vec<Self> {
-        Self::bounded_list(messages.into_iter().map(|message| Self::new(path, &message)))
+        Self::truncate_with_summary(messages.into_iter().map(|message| Self::new(path, &message)))
     }
 
     /// Returns the first `MAX_LISTED_ERRORS` errors, and summarizes any others as "N more errors".
-    pub(crate) fn bounded_list(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
+    pub(crate) fn truncate_with_summary(errors: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut list = Vec::new();
-        errors.into_iter().for_each(|error| error.add_to(&mut list));
+        errors.into_iter().for_each(|error| error.append_to_capped_list(&mut list));
         list
     }
 
     /// Appends this error to `list`. Errors beyond `MAX_LISTED_ERRORS` are only counted, in a final entry that reads
     /// "N more errors are not shown".
-    pub(crate) fn add_to(mut self, list: &mut Vec<Self>) {
+    pub(crate) fn append_to_capped_list(mut self, list: &mut Vec<Self>) {
         if list.len() >= MAX_LISTED_ERRORS {
             for other in list.drain(MAX_LISTED_ERRORS..) {
                 self.count += other.count;
@@ -81,7 +81,7 @@ impl SpecError {
     }
 
     /// Returns the number of errors in `list`, including those summarized as "N more errors".
-    pub(super) fn total(list: &[Self]) -> usize {
+    pub(super) fn total_error_count(list: &[Self]) -> usize {
         list.iter().map(|it| it.count).sum()
     }
 

@@ -38,7 +38,7 @@ pub struct EtcdClusterStatus {
     /// Storage size that the members' PersistentVolumeClaims request. If they request different sizes, the largest is
     /// shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::quantity")]
+    #[schemars(schema_with = "schema::quantity_schema")]
     pub volume_size: Option<Quantity>,
     /// Retention policy in effect: what happens to the volumes if the cluster is deleted now. It is updated shortly
     /// after `spec.storage.retentionPolicy` changes.
@@ -61,7 +61,7 @@ pub struct EtcdClusterStatus {
     pub recoveries: u32,
     /// Time of the last quorum recovery. Backups taken before this time may contain writes that the recovery lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub recovered_at: Option<Time>,
     /// Number of quorum recoveries whose leftover volumes have been protected from deletion. These are the volumes of
     /// the members that a recovery removed.
@@ -109,7 +109,7 @@ pub struct EtcdClusterStatus {
     /// Conditions of the cluster: Available, Progressing, Degraded and Ready; also BackedUp if backups are scheduled,
     /// and CertificatesValid if TLS is used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "schema::conditions")]
+    #[schemars(schema_with = "schema::conditions_schema")]
     pub conditions: Vec<Condition>,
 }
 
@@ -156,7 +156,7 @@ impl EtcdClusterStatus {
     }
 
     /// Returns a copy without `members[].beganAgain`, which older CRDs lack. Returns `None` if no member has it set.
-    pub(crate) fn without_began_again_field(&self) -> Option<Self> {
+    pub(crate) fn without_member_rebootstrap_flags(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
             self.members.iter().map(|it| MemberStatus { began_again: false, ..it.clone() });
@@ -165,8 +165,8 @@ impl EtcdClusterStatus {
 
     /// Clears all fields that the first operator release did not have, so that the status fits that release's CRD.
     #[must_use]
-    pub fn with_first_release_fields(self) -> Self {
-        let members = self.members.into_iter().map(MemberStatus::with_first_release_fields);
+    pub fn pruned_for_oldest_crd(self) -> Self {
+        let members = self.members.into_iter().map(MemberStatus::pruned_for_oldest_crd);
         Self {
             settled_recoveries: 0,
             unused_approvals: 0,
@@ -202,12 +202,12 @@ pub struct MemberStatus {
     pub healthy: bool,
     /// Time at which the member stopped responding. Absent while it responds, and before its first response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub last_seen: Option<Time>,
     /// Time at which this learner last made progress. Initially, the time at which the member became a learner. Absent
     /// for a voting member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub learner_since: Option<Time>,
     /// UID of the PersistentVolumeClaim that holds the member's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -231,7 +231,7 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    fn with_first_release_fields(self) -> Self {
+    fn pruned_for_oldest_crd(self) -> Self {
         Self { endpoints: Vec::new(), began_again: false, ..self }
     }
 }

@@ -15,7 +15,7 @@ pub struct Storage {
     /// restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set. Decreasing
     /// the size requires that the database still fits. Members are then replaced one at a time.
     #[serde(default = "default_storage_size")]
-    #[schemars(schema_with = "schema::quantity")]
+    #[schemars(schema_with = "schema::quantity_schema")]
     pub size: Quantity,
 
     /// StorageClass of the volumes. Defaults to the default StorageClass. After a change, the operator replaces the

@@ -211,7 +211,7 @@ impl Store {
         let gcs = self.gcs.as_ref().map(|it| (&it.credentials_secret_ref, GCS_CREDENTIALS));
         let azure = self.azure.as_ref().map(|it| (&it.credentials_secret_ref, AZURE_CREDENTIALS));
         let (secret, keys) = s3.or(gcs).or(azure).filter(|(secret, _)| !secret.is_none())?;
-        let keys = self.service_account_name().map_or(keys, |_| WORKLOAD_IDENTITY_CREDENTIALS);
+        let keys = self.service_account_name().map_or(keys, |_| WORKLOAD_IDENTITY_SECRET_MAPPINGS);
         Some((secret.name.as_str(), keys))
     }
 
@@ -268,7 +268,7 @@ pub const STORE_PROXY_ENV_VAR: &str = "STORE_PROXY";
 
 /// The name of the entry that holds the CA bundle in the backup store's Secret. Backup and restore pods mount the
 /// bundle as a file, because it can be too large for an environment variable.
-pub const STORE_CA_KEY: &str = "ca.crt";
+pub const STORE_CA_BUNDLE_SECRET_ENTRY: &str = "ca.crt";
 /// The environment variable that gives backup and restore pods the path of the backup store's CA bundle.
 pub const STORE_CA_FILE_ENV_VAR: &str = "STORE_CA_FILE";
 /// The environment variable that holds the path of a ServiceAccount token. Backup and restore pods use the token to
@@ -295,22 +295,22 @@ const fn secret_key_mapping(
 
 /// Passes the optional `HTTPS_PROXY` key of the store's Secret to the backup pod. The proxy URL is kept in the Secret
 /// because it may contain a password.
-const PROXY_CREDENTIAL: SecretKeyMapping =
+const PROXY_URL_SECRET_MAPPING: SecretKeyMapping =
     secret_key_mapping("HTTPS_PROXY", STORE_PROXY_ENV_VAR, true);
 
-const WORKLOAD_IDENTITY_CREDENTIALS: &[SecretKeyMapping] = &[PROXY_CREDENTIAL];
+const WORKLOAD_IDENTITY_SECRET_MAPPINGS: &[SecretKeyMapping] = &[PROXY_URL_SECRET_MAPPING];
 const S3_CREDENTIALS: &[SecretKeyMapping] = &[
     secret_key_mapping("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID", false),
     secret_key_mapping("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY", false),
     secret_key_mapping("AWS_SESSION_TOKEN", "AWS_SESSION_TOKEN", true),
-    PROXY_CREDENTIAL,
+    PROXY_URL_SECRET_MAPPING,
 ];
 const GCS_CREDENTIALS: &[SecretKeyMapping] = &[
     secret_key_mapping("service-account.json", "GOOGLE_SERVICE_ACCOUNT_KEY", false),
-    PROXY_CREDENTIAL,
+    PROXY_URL_SECRET_MAPPING,
 ];
 const AZURE_CREDENTIALS: &[SecretKeyMapping] = &[
     secret_key_mapping("AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT", false),
     secret_key_mapping("AZURE_STORAGE_KEY", "AZURE_STORAGE_KEY", false),
-    PROXY_CREDENTIAL,
+    PROXY_URL_SECRET_MAPPING,
 ];

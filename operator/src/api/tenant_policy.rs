@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     EtcdBackup, EtcdCluster, IssuerReference, SpecError, Store, field_selector::select_fields,
-    pod_security::RejectFn, references::Reference,
+    pod_security::ReportViolationFn, references::ObjectNameField,
 };
 
 const CERT_MANAGER_GROUP: &str = "cert-manager.io";
@@ -39,9 +39,9 @@ impl TenantPolicy {
         let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
         let spec = &mut cluster.spec;
         let mut errors = std::mem::take(&mut spec.refused);
-        let reject: &mut RejectFn<'_> =
+        let reject: &mut ReportViolationFn<'_> =
             &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
-        spec.pod_template.find_privileged_settings(reject);
+        spec.pod_template.reject_privileged_settings(reject);
         for field in ["serviceAccountName", "serviceAccount"] {
             let found = select_fields(&spec.pod_template.spec, "spec.podTemplate.spec", field);
             let names = found.into_iter().filter_map(|(path, name)| Some((path, name.as_str()?)));
@@ -75,7 +75,7 @@ impl TenantPolicy {
         let Some(store) = backup.spec.store.as_ref().filter(|_| self.restricted) else { return };
         let namespace = backup.metadata.namespace.as_deref().unwrap_or_default();
         let errors = &mut backup.spec.refused;
-        let reject: &mut RejectFn<'_> =
+        let reject: &mut ReportViolationFn<'_> =
             &mut |path, setting, advice| add_violation(errors, path, setting, advice);
         self.check_service_accounts(
             store.service_account_references("spec.store"),
@@ -91,7 +91,7 @@ impl TenantPolicy {
     pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
         let mut errors = Vec::new();
         if self.restricted {
-            let reject: &mut RejectFn<'_> =
+            let reject: &mut ReportViolationFn<'_> =
                 &mut |path, setting, advice| add_violation(&mut errors, path, setting, advice);
             self.check_service_accounts(
                 store.service_account_references("the backup's store"),
@@ -104,11 +104,11 @@ impl TenantPolicy {
 
     /// Whether the policy limits which hosts `spec.bootstrap.join` may name. If so, each host must be in the cluster's
     /// own namespace or be listed in `allowed_join_targets`.
-    pub(crate) fn limits_join_targets(&self) -> bool {
+    pub(crate) fn is_join_allowlist_enforced(&self) -> bool {
         self.restricted || !self.allowed_join_targets.is_empty()
     }
 
-    pub(crate) fn is_join_target_listed(&self, host: &str) -> bool {
+    pub(crate) fn is_host_in_join_allowlist(&self, host: &str) -> bool {
         let host = normalize_host(host);
         let mut entries = self.allowed_join_targets.iter().map(|it| normalize_host(it));
         entries.any(|entry| match entry.strip_prefix('*') {
@@ -119,9 +119,9 @@ impl TenantPolicy {
 
     fn check_service_accounts(
         &self,
-        references: Vec<Reference<'_>>,
+        references: Vec<ObjectNameField<'_>>,
         namespace: &str,
-        reject: &mut RejectFn<'_>,
+        reject: &mut ReportViolationFn<'_>,
     ) {
         for (path, name) in references {
             let is_listed = |entry: &String| match entry.split_once('/') {
@@ -155,7 +155,7 @@ fn add_violation(errors: &mut Vec<SpecError>, path: &str, setting: &str, advice:
     let message = format!(
         "{path} {setting}, which is not allowed because the operator runs in restricted mode: {advice}"
     );
-    SpecError::new(path, &message).add_to(errors);
+    SpecError::new(path, &message).append_to_capped_list(errors);
 }
 
 /// Normalizes a host for comparison: lowercases a name and drops its final dot, or canonicalizes an IP address.
@@ -306,14 +306,14 @@ mod tests {
         let allowed_join_targets = entries.map(str::to_owned).to_vec();
         let policy = TenantPolicy { allowed_join_targets, ..TenantPolicy::default() };
         for host in ["etcd.EXAMPLE.org.", "a.b.old.example.org", "192.0.2.1", "2001:DB8::1"] {
-            assert!(policy.is_join_target_listed(host), "{host}");
+            assert!(policy.is_host_in_join_allowlist(host), "{host}");
         }
         for host in ["a.etcd.example.org", "old.example.org", "bold.example.org", "192.0.2.10", ""]
         {
-            assert!(!policy.is_join_target_listed(host), "{host}");
+            assert!(!policy.is_host_in_join_allowlist(host), "{host}");
         }
-        assert!(policy.limits_join_targets() && restricted().limits_join_targets());
-        assert!(!TenantPolicy::default().limits_join_targets());
+        assert!(policy.is_join_allowlist_enforced() && restricted().is_join_allowlist_enforced());
+        assert!(!TenantPolicy::default().is_join_allowlist_enforced());
     }
 
     #[test]

@@ -109,7 +109,7 @@ pub struct TlsStatus {
     /// certificate is overdue if it was not renewed on time: the operator renews those that it issues four months
     /// before expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::time")]
+    #[schemars(schema_with = "schema::timestamp_schema")]
     pub not_after: Option<Time>,
     /// Whether peer connections between members use TLS.
     #[serde(default)]

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{
     ClusterReference,
     input::{ParsedSpec, spec_schema},
-    make_crd_installable, schema,
+    prepare_crd_for_installation, schema,
 };
 
 /// The maximum number of EtcdUsers of one cluster.
@@ -132,12 +132,12 @@ pub struct EtcdUserStatus {
     pub observed_generation: Option<i64>,
     /// Conditions of the user: Ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "schema::conditions")]
+    #[schemars(schema_with = "schema::conditions_schema")]
     pub conditions: Vec<Condition>,
 }
 
 /// The CustomResourceDefinition of [`EtcdUser`].
 #[must_use]
 pub fn user_crd() -> CustomResourceDefinition {
-    make_crd_installable(EtcdUser::crd())
+    prepare_crd_for_installation(EtcdUser::crd())
 }

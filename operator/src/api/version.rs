@@ -150,7 +150,7 @@ impl RunningVersions {
             return Err(VersionChangeError::Downgrade { from: latest, to });
         }
         to.check_known_bugs()?;
-        let least = EtcdVersion { patch: latest.min_previous_patch(), ..to };
+        let least = EtcdVersion { patch: latest.min_patch_to_upgrade_from(), ..to };
         if latest.is_later_minor_than(to) && to < least {
             return Err(VersionChangeError::TooLateBack { from: latest, to, least });
         }
@@ -160,7 +160,7 @@ impl RunningVersions {
         if to.major > earliest.major || to.minor > earliest.minor + 1 {
             return Err(VersionChangeError::Skips { from: earliest, to });
         }
-        let least = EtcdVersion { patch: to.min_previous_patch(), ..earliest };
+        let least = EtcdVersion { patch: to.min_patch_to_upgrade_from(), ..earliest };
         if to.is_later_minor_than(latest) && earliest < least {
             return Err(VersionChangeError::TooEarly { from: earliest, to, least });
         }
@@ -222,7 +222,7 @@ impl EtcdVersion {
         MINOR_RELEASES.iter().find(|release| (self.major, self.minor) == (3, release.minor))
     }
 
-    fn min_previous_patch(self) -> u16 {
+    fn min_patch_to_upgrade_from(self) -> u16 {
         self.minor_release_info().map_or(0, |release| release.min_previous_patch)
     }
 
@@ -242,7 +242,7 @@ impl EtcdVersion {
     /// If this version has the vulnerability GHSA-xg4h-6gfc-h4m8, returns the first patch release that fixes it. The
     /// vulnerability lets a user watch keys without permission to read them.
     #[must_use]
-    pub fn watch_auth_fix_version(self) -> Option<Self> {
+    pub fn version_fixing_watch_vulnerability(self) -> Option<Self> {
         let patch = self.minor_release_info()?.watch_leak_fix;
         (self.patch < patch).then_some(Self { patch, ..self })
     }
@@ -400,8 +400,9 @@ mod tests {
 
     #[test]
     fn watch_leak_fix_is_known_for_each_minor_release() {
-        let fixed_in =
-            |text: &str| parse_version(text).watch_auth_fix_version().map(|it| it.to_string());
+        let fixed_in = |text: &str| {
+            parse_version(text).version_fixing_watch_vulnerability().map(|it| it.to_string())
+        };
         assert_eq!(fixed_in("3.5.32").as_deref(), Some("3.5.33"));
         assert_eq!(fixed_in("3.6.10").as_deref(), Some("3.6.14"));
         assert_eq!(fixed_in("3.7.0").as_deref(), Some("3.7.1"));

@@ -15,11 +15,11 @@ use crate::{
 
 /// The minimum time for which continuous backup must stall before the stall is reported. The actual limit is this value
 /// or twice the upload interval, whichever is longer.
-const MIN_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const MIN_ARCHIVER_STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-fn stall_timeout(backups: &BackupsView) -> SignedDuration {
+fn archiver_stall_timeout(backups: &BackupsView) -> SignedDuration {
     let interval = backups.options.continuous.as_ref().and_then(|it| it.interval_seconds());
-    MIN_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
+    MIN_ARCHIVER_STALL_TIMEOUT.max(SignedDuration::from_secs(interval.unwrap_or_default() * 2))
 }
 
 /// Returns the status, reason and message that continuous backup contributes to the `BackedUp` condition. The status is
@@ -35,10 +35,10 @@ pub(super) fn continuous_backup_condition(
     let failing = backups.latest.as_ref().and_then(|it| it.failing.as_ref());
     if let Some((_, why)) = failing.filter(|_| archiver.is_none()) {
         let message = format!("writes are not being archived: {why}");
-        return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
+        return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));
     }
     if let Some(since) = log.stalled_since.or(archiver.and_then(|it| it.silent_since))
-        && (log.was_behind || now.duration_since(since) >= stall_timeout(backups))
+        && (log.was_behind || now.duration_since(since) >= archiver_stall_timeout(backups))
     {
         let latest = backups.latest.as_ref().and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest = latest
@@ -50,7 +50,7 @@ pub(super) fn continuous_backup_condition(
             "writes have not been archived since {since}. Reason: {why}{}",
             latest.unwrap_or_default()
         );
-        return Some((false, ContinuousBackupView::FALLING_BEHIND, message));
+        return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));
     }
     // A pod that is only being recreated is not reported.
     archiver?;

@@ -27,7 +27,7 @@ pub(crate) fn is_copy_from_earlier_cluster(
     cluster: &EtcdCluster,
     cluster_id: Option<&String>,
 ) -> bool {
-    if backup.is_copied_object() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
+    if backup.is_copy_of_earlier_backup() || backup.labels().contains_key(VELERO_RESTORE_LABEL) {
         return true;
     }
     let annotation = |key| backup.annotations().get(key);

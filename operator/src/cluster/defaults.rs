@@ -3,7 +3,7 @@
 //! Invariants: a cluster keeps the defaults that it was created with, because a later release's defaults could harm it.
 //! Turning on compaction would discard history for good, and a quota below the database's size would block writes.
 
-use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_bytes, version::MAX_LEARNERS};
+use crate::api::{AutoCompactionMode, EtcdOptions, version::MAX_LEARNERS, wal_bytes_above_default};
 
 /// Selects the default values for etcd options that the spec omits. Fixed when the cluster is created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,13 +31,13 @@ const DEFAULT_SNAPSHOT_COUNT: i64 = 10_000;
 /// Volume space reserved for the WAL: etcd keeps five 64 MB files and preallocates one more.
 const WAL_RESERVED_BYTES: i128 = 512 << 20;
 /// The largest default quota. etcd recommends no more (etcd documentation, "System limits").
-const MAX_DEFAULT_QUOTA: i128 = 8 << 30;
-const MIN_DEFAULT_QUOTA: i128 = 16 << 20;
+const MAX_DEFAULT_QUOTA_BYTES: i128 = 8 << 30;
+const MIN_DEFAULT_QUOTA_BYTES: i128 = 16 << 20;
 
 impl EtcdOptionDefaults {
     /// Returns the annotation value that identifies this set of defaults, or `None` for [`Self::Etcd`].
     #[must_use]
-    pub fn recorded_name(self) -> Option<&'static str> {
+    pub fn to_annotation_value(self) -> Option<&'static str> {
         match self {
             Self::Etcd => None,
             Self::Lasting => Some("lasting"),
@@ -46,11 +46,11 @@ impl EtcdOptionDefaults {
         }
     }
 
-    /// Parses a name from [`Self::recorded_name`]. An unknown name, as from a later release, means the newest defaults.
+    /// Parses a name from [`Self::to_annotation_value`]. An unknown name, as from a later release, means the newest defaults.
     #[must_use]
-    pub fn from_recorded_name(name: &str) -> Self {
+    pub fn from_annotation_value(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];
-        known.into_iter().find(|it| it.recorded_name() == Some(name)).unwrap_or(Self::Bounded)
+        known.into_iter().find(|it| it.to_annotation_value() == Some(name)).unwrap_or(Self::Bounded)
     }
 
     /// Returns the maximum number of concurrent learners. etcd before 3.6 allows only one, whatever this returns.
@@ -79,7 +79,7 @@ impl EtcdOptionDefaults {
         if [Self::Etcd, Self::Joined].contains(&self) {
             return options;
         }
-        let volume_bytes = volume_bytes - extra_wal_bytes(&options.flags);
+        let volume_bytes = volume_bytes - wal_bytes_above_default(&options.flags);
         options.quota_backend_bytes.get_or_insert(default_backend_quota_bytes(volume_bytes));
         options.snapshot_count.get_or_insert(DEFAULT_SNAPSHOT_COUNT);
         options.compact_hash_check.get_or_insert(true);
@@ -106,8 +106,8 @@ pub(crate) fn required_volume_bytes(database_bytes: i64) -> i128 {
 /// Returns the default backend quota for a volume of `volume_bytes`: half of the space available to the database. The
 /// other half is for the second copy that etcd writes when it defragments or receives a snapshot.
 fn default_backend_quota_bytes(volume_bytes: i128) -> i64 {
-    let quota =
-        (database_capacity_bytes(volume_bytes) / 2).clamp(MIN_DEFAULT_QUOTA, MAX_DEFAULT_QUOTA);
+    let quota = (database_capacity_bytes(volume_bytes) / 2)
+        .clamp(MIN_DEFAULT_QUOTA_BYTES, MAX_DEFAULT_QUOTA_BYTES);
     i64::try_from(quota).unwrap_or(i64::MAX)
 }
 

@@ -16,7 +16,7 @@ use crate::cluster::identity::ClusterKey;
 
 /// How long a backup counts towards the limit on concurrent scheduled backups. Without this timeout, an unschedulable
 /// backup pod would keep its slot for hours.
-const SLOT_TIMEOUT: Duration = Duration::from_secs(600);
+const MAX_SLOT_HOLD_TIME: Duration = Duration::from_secs(600);
 /// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
 const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
 
@@ -46,7 +46,7 @@ impl BackupSlots {
     /// slot, because its backups run one at a time.
     pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
         let mut state = self.lock();
-        state.taken.retain(|_, since| since.elapsed() < SLOT_TIMEOUT);
+        state.taken.retain(|_, since| since.elapsed() < MAX_SLOT_HOLD_TIME);
         if !state.taken.contains_key(cluster) && state.in_line.insert(cluster.clone()) {
             state.line.push((cluster.clone(), queue.clone()));
         }
@@ -107,7 +107,7 @@ mod tests {
         slots.release(&key(1, 0));
         assert_eq!(queue.cluster_count(), 1, "the next cluster in line is woken");
         assert!(!request(8, 0) && !request(0, 2) && request(7, 0));
-        tokio::time::advance(SLOT_TIMEOUT).await;
+        tokio::time::advance(MAX_SLOT_HOLD_TIME).await;
         assert!(request(8, 0) && request(0, 2));
     }
 }

@@ -24,10 +24,10 @@ pub(crate) async fn load_desired_state(
 ) -> Result<(Desired, ClusterObjects), ReconcileFailed> {
     let cluster = &*valid_spec.cluster;
     let identity = cluster_identity(cluster, &setup.domain)?;
-    let objects = stores.indexed_cluster_objects(&indexes.claims, &identity, cluster);
+    let objects = stores.cluster_objects_using_pvc_index(&indexes.claims, &identity, cluster);
     let live = fetch_uncached_objects(&objects.live, cluster, &identity, kube).await;
     let live = live.map_err(ReconcileFailed::Objects)?;
-    let users = indexes.etcd_users(&identity);
+    let users = indexes.users_within_limit(&identity);
     let facts = DesiredStateInputs {
         setup,
         live: &live,

@@ -56,7 +56,7 @@ pub(super) async fn report_transitions(
 }
 
 /// Logs and publishes a warning event that another operator manages the cluster. Leaves the status untouched.
-pub(super) async fn report_other_operator(
+pub(super) async fn report_managed_by_other_operator(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     why: String,
@@ -80,7 +80,7 @@ const POD_TEMPLATE_FIELDS: [&str; 7] = [
 
 /// Publishes one warning event for each of `fields`. Someone added these fields to the StatefulSet's pod template by
 /// hand, and the operator has removed them.
-pub(super) async fn report_removed_fields(
+pub(super) async fn report_removed_pod_template_fields(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     fields: &[String],

@@ -23,9 +23,9 @@ use crate::{
 };
 
 /// How much each additional cluster widens the window over which scheduled backups are staggered. For example, the
-/// backups of 61 clusters start within 60 s. `MAX_BACKUP_SPREAD` caps the window.
-const BACKUP_SPREAD_PER_CLUSTER: Duration = Duration::from_secs(1);
-const MAX_BACKUP_SPREAD: Duration = Duration::from_secs(600);
+/// backups of 61 clusters start within 60 s. `MAX_BACKUP_START_JITTER` caps the window.
+const BACKUP_START_JITTER_PER_CLUSTER: Duration = Duration::from_secs(1);
+const MAX_BACKUP_START_JITTER: Duration = Duration::from_secs(600);
 
 /// The longest gap between a member's last response and the creation of its new pod that still suggests a restart. With
 /// a longer gap, the operator assumes that the member is down for another reason.
@@ -71,10 +71,10 @@ impl ReconcileRound<'_> {
                 if let Some((member, restarted)) = self.find_restart_by_previous_operator(observed)
                 {
                     let downtime = now.duration_since(restarted).try_into().unwrap_or_default();
-                    rollout.record_inherited_restart(&key, member, downtime);
+                    rollout.record_restart_by_previous_operator(&key, member, downtime);
                 }
             }
-            _ => rollout.release(&key),
+            _ => rollout.release_slot(&key),
         }
         needs_slot
     }
@@ -113,7 +113,7 @@ impl ReconcileRound<'_> {
         let Action::RestartPod { ordinal, uid, why: RestartReason::Outdated } = action else {
             return None;
         };
-        let is_slot_new = self.context.memory.rollout.reserve(&self.desired.identity.key());
+        let is_slot_new = self.context.memory.rollout.reserve_slot(&self.desired.identity.key());
         let member = RestartedMember { ordinal: *ordinal, old_pod_uid: uid.clone() };
         Some(PlannedRestart { member, is_slot_new })
     }
@@ -128,7 +128,7 @@ impl ReconcileRound<'_> {
         if matches!(outcome, ActionOutcome::Done(_)) {
             rollout.set_restarted_member(&key, Some(restart.member));
         } else if restart.is_slot_new && !is_draining {
-            rollout.release(&key);
+            rollout.release_slot(&key);
         }
     }
 
@@ -159,7 +159,8 @@ impl ReconcileRound<'_> {
     /// delay. The delays grow with the number of clusters, but end well before the next scheduled time.
     fn backup_start_time(&self, scheduled: Timestamp) -> Timestamp {
         let others = self.context.queue.cluster_count().saturating_sub(1);
-        let spread = BACKUP_SPREAD_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_SPREAD);
+        let spread =
+            BACKUP_START_JITTER_PER_CLUSTER.mul_f64(others as f64).min(MAX_BACKUP_START_JITTER);
         let next = self.backup_schedule().and_then(|it| it.next_after(scheduled));
         let period = next.map_or(SignedDuration::MAX, |next| next.duration_since(scheduled));
         let hash =

@@ -20,7 +20,7 @@ use crate::{
 
 /// Compares `known`, the assumed DNS domain, peer TLS mode and etcd release of the members, with what was observed.
 /// Returns the corrected values if they differ, or `None` if the assumptions hold.
-pub(crate) fn detect_setup_change(
+pub(crate) fn detect_member_config_change(
     known: &CurrentMemberConfig,
     desired: &Desired,
     observed: &Observed,

@@ -53,11 +53,11 @@ use leader_election::{LeaderElectionConfig, LeaderElector};
 pub use crate::compat::controller::*;
 pub(crate) use certificates::read_current_certificates;
 pub(crate) use desired_state::load_desired_state;
-pub(crate) use member_setup::detect_setup_change;
+pub(crate) use member_setup::detect_member_config_change;
 pub use reconcile_failed::ReconcileFailed;
 pub use shard::ShardSelectors;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
-use worker::{LeadershipTerm, ReconcileContext};
+use worker::{ReconcileContext, SharedControllerState};
 
 /// Runtime configuration of the operator.
 #[derive(Clone, Debug)]
@@ -250,9 +250,9 @@ async fn run_controllers<F>(
     options.metrics.set_cluster_stores(caches.collect());
     let rollout = FleetRollout::new(options.rollout);
     let backup_slots = BackupSlots::new(options.max_concurrent_backups);
-    let term = LeadershipTerm { backend, lease, rollout, backup_slots };
-    let work = places
-        .into_iter()
-        .map(|(watches, place)| worker::run_in_namespace(&term, place, watches, shutdown.clone()));
+    let term = SharedControllerState { backend, lease, rollout, backup_slots };
+    let work = places.into_iter().map(|(watches, place)| {
+        worker::run_controllers_in_namespace(&term, place, watches, shutdown.clone())
+    });
     join_all(work).await;
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{
     ReconcileFailed,
-    member_setup::detect_setup_change,
+    member_setup::detect_member_config_change,
     reconcile_state::{NextRoundTiming, ReconcileRound},
 };
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
     execute::WriteFailed,
     observe::{
         ClusterObjects, KubernetesObserver, LiveObjects, Observed, RestoreView, list_live_pods,
-        observe_permitted_members,
+        observe_members_and_authorize_join,
     },
     plan::LEARNER_TIMEOUT,
     resources::backup::archiver_pod::pod_hash,
@@ -27,7 +27,7 @@ use crate::{
 /// Returns `true` if the API server rejected the write, and records the rejection in `observed` for the status. A
 /// rejection does not end the reconcile. Possible causes are a new admission policy or a webhook that is down.
 fn record_write_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
-    let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error);
+    let rejection = written.as_ref().err().and_then(WriteFailed::describe_if_not_transient);
     let is_refused = rejection.is_some();
     observed.refused_write = observed.refused_write.take().or(rejection);
     is_refused
@@ -53,7 +53,7 @@ impl ReconcileRound<'_> {
         let has_live_pods = self.add_state_from_earlier_rounds(&mut objects.observed);
         if !self.desired.deleting {
             self.apply_retention_policy(&mut objects).await?;
-            let can_create_pods = self.observe_kubernetes(&mut objects).await?;
+            let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
             if can_create_pods {
                 self.trigger_pod_creation(&mut objects).await?;
             }
@@ -74,7 +74,8 @@ impl ReconcileRound<'_> {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
             // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
-            let own = self.context.indexes.etcd_users(&self.desired.identity).unwrap_or_default();
+            let own =
+                self.context.indexes.users_within_limit(&self.desired.identity).unwrap_or_default();
             let is_own =
                 |name: &String| own.iter().any(|it| it.metadata.name.as_ref() == Some(name));
             observed.status.join.users.retain(|name| !is_own(name));
@@ -89,9 +90,14 @@ impl ReconcileRound<'_> {
     async fn observe_members(&self, observed: Observed) -> Observed {
         let context = self.context;
         let (backend, policy) = (&context.backend, &context.options.policy);
-        let mut observed =
-            observe_permitted_members(backend, policy, self.desired, observed, self.connections)
-                .await;
+        let mut observed = observe_members_and_authorize_join(
+            backend,
+            policy,
+            self.desired,
+            observed,
+            self.connections,
+        )
+        .await;
         context.memory.cache_corruption_verdict(self.cluster, &observed.corruption);
         observed.is_compacting =
             context.memory.track_and_detect_compaction(self.cluster, &observed.databases);
@@ -115,7 +121,9 @@ impl ReconcileRound<'_> {
     ) -> Option<Observed> {
         let (context, desired) = (self.context, self.desired);
         let now = context.backend.clock.now();
-        if let Some(setup) = detect_setup_change(&self.progress.setup, desired, &observed, now) {
+        if let Some(setup) =
+            detect_member_config_change(&self.progress.setup, desired, &observed, now)
+        {
             self.progress.setup = setup;
             self.progress.certificates = None;
             self.progress.pods = has_live_pods.then_some(observed.pods);
@@ -157,7 +165,7 @@ impl ReconcileRound<'_> {
 
     /// Reads from the API server the state that the caches do not hold, and adds it to `objects`. Returns `true` if
     /// some member pods are missing and nothing prevents their creation.
-    async fn observe_kubernetes(
+    async fn read_uncached_kubernetes_state(
         &self,
         objects: &mut ClusterObjects,
     ) -> Result<bool, ReconcileFailed> {

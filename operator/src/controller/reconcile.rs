@@ -14,7 +14,7 @@ use super::{
     events,
     queue::Requeue,
     reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
-    shard::Ownership,
+    shard::ShardOwnershipDecision,
     status_patch::apply_status,
 };
 use crate::{
@@ -43,7 +43,7 @@ pub(super) async fn reconcile_cluster(
     let set = context.stores.stateful_set(&name, &namespace);
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let why = other.describe(&namespace, &name);
-        events::report_other_operator(context, cluster, why).await;
+        events::report_managed_by_other_operator(context, cluster, why).await;
         return Ok(Requeue::After(FOREIGN_CLUSTER_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {
@@ -99,7 +99,7 @@ async fn prepare_and_run_round(
         return Ok(NextRoundTiming::Now);
     };
     let identity = &desired.identity;
-    let pool = context.connections.for_cluster(cluster, &desired, &certificates);
+    let pool = context.connections.with_cluster_credentials(cluster, &desired, &certificates);
     let reconcile = ReconcileRound {
         cluster,
         context,
@@ -118,7 +118,7 @@ fn is_spec_current(cluster: &EtcdCluster, context: &ReconcileContext) -> bool {
     let version = DesiredStateVersion::from_cluster;
     cached.is_some_and(|cached| {
         version(&cached) == version(cluster)
-            && context.shard.ownership(&cached) == Ownership::Manage
+            && context.shard.decide_ownership(&cached) == ShardOwnershipDecision::Manage
     })
 }
 
@@ -139,9 +139,9 @@ async fn report_invalid_spec(
     }
     Ok(match invalid {
         InvalidSpec::CertificateAwaited(_) => Requeue::After(CERTIFICATE_POLL_INTERVAL),
-        InvalidSpec::Certificates(_) | InvalidSpec::PausedWithoutCertificates(_) => {
-            Requeue::After(context.idle_interval(&cluster.namespace().unwrap_or_default()))
-        }
+        InvalidSpec::Certificates(_) | InvalidSpec::PausedWithoutCertificates(_) => Requeue::After(
+            context.idle_reconcile_interval(&cluster.namespace().unwrap_or_default()),
+        ),
         _ => Requeue::OnChange,
     })
 }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Delay after the same action ran twice in a row without an observable effect.
-const REPEATED_ACTION_DELAY: Duration = Duration::from_millis(250);
+const REPEATED_ACTION_REQUEUE_DELAY: Duration = Duration::from_millis(250);
 
 /// How long to allow for a leader election before reporting a quorum loss. Clients wait during an election, but do not
 /// fail. An election takes one to two election timeouts of 1 s each, plus another after a split vote (Raft paper, 9.3).
@@ -34,7 +34,7 @@ const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 
 /// Whether every query to etcd failed, including any query to the cluster in `spec.bootstrap.join`. Returns `false` if
 /// there were no queries.
-fn is_unreachable(observed: &Observed) -> bool {
+fn have_all_etcd_queries_failed(observed: &Observed) -> bool {
     let join = observed.others.host.iter().map(|it| it.found.is_ok());
     let members = observed.reports.values().chain(observed.others.answers.values());
     members.map(Result::is_ok).chain(join).max() == Some(false)
@@ -59,7 +59,7 @@ impl ReconcileRound<'_> {
             self.progress.done = Some(action.clone());
         }
         if repeated {
-            return NextRoundTiming::In(REPEATED_ACTION_DELAY);
+            return NextRoundTiming::In(REPEATED_ACTION_REQUEUE_DELAY);
         }
         if electing && matches!(outcome, ActionOutcome::Nothing) {
             return NextRoundTiming::AfterElection;
@@ -112,13 +112,13 @@ impl ReconcileRound<'_> {
     fn max_requeue_delay(&self, observed: &Observed) -> Duration {
         let (shortest, idle) = (
             self.context.options.look_every,
-            self.context.idle_interval(&self.desired.identity.namespace),
+            self.context.idle_reconcile_interval(&self.desired.identity.namespace),
         );
         if observed.drill.is_some() {
             // Progress of the drill's cluster causes no event for this one.
             return shortest;
         }
-        let longest = if is_unreachable(observed) {
+        let longest = if have_all_etcd_queries_failed(observed) {
             idle.max(MAX_UNREACHABLE_REQUEUE_DELAY)
         } else if observed.reports.values().any(Result::is_err) {
             // A repair may be waiting for a timeout, however large the fleet is.

@@ -19,12 +19,12 @@ use crate::{
     api::{EtcdClusterStatus, MemberStatus},
     execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
-    plan::{Action, Plan, Waiting, audit::audit, plan, restore_precondition},
+    plan::{Action, Plan, Waiting, audit::audit, plan, stop_for_restore_precondition},
     report,
 };
 
 /// Delay between attempts to disable etcd authentication when client certificates are being turned off.
-const AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
+const DISABLE_AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. The caller then updates the PVC
 /// annotations that record the membership.
@@ -46,9 +46,9 @@ impl ReconcileRound<'_> {
             ControlFlow::Continue(observation) => observation,
             ControlFlow::Break(next) => return Ok(next),
         };
-        let (mut plan, restart) = self.plan_within_fleet_limits(&mut observation.observed);
+        let (mut plan, restart) = self.plan_with_concurrency_limits(&mut observation.observed);
         let observed = &observation.observed;
-        let (results, may_act) = match self.audit_and_run_tasks(&plan, observed).await {
+        let (results, may_act) = match self.validate_plan_and_run_tasks(&plan, observed).await {
             Ok(results) => (results, self.reconcile_users(observed).await),
             Err(failed) => (Vec::new(), Err(failed)),
         };
@@ -57,7 +57,7 @@ impl ReconcileRound<'_> {
             _ => Ok(ActionOutcome::Nothing),
         };
         if let Err(ReconcileFailed::Write(failed)) = &done
-            && let Some(refusal) = failed.permanent_rejection()
+            && let Some(refusal) = failed.wait_reason_if_permanent()
         {
             plan.waiting = Some(refusal);
         }
@@ -74,7 +74,7 @@ impl ReconcileRound<'_> {
             return Ok(NextRoundTiming::Now);
         }
         if !may_act {
-            return Ok(NextRoundTiming::In(AUTH_RETRY_DELAY));
+            return Ok(NextRoundTiming::In(DISABLE_AUTH_RETRY_DELAY));
         }
         Ok(self.schedule_next_round(&plan, done, &state, electing))
     }
@@ -82,7 +82,10 @@ impl ReconcileRound<'_> {
     /// Computes the plan, subject to the operator-wide limits on concurrent restarts and scheduled backups.
     ///
     /// Only a few clusters may restart at once after an operator upgrade, so such a restart reserves a rollout slot.
-    fn plan_within_fleet_limits(&self, observed: &mut Observed) -> (Plan, Option<PlannedRestart>) {
+    fn plan_with_concurrency_limits(
+        &self,
+        observed: &mut Observed,
+    ) -> (Plan, Option<PlannedRestart>) {
         let (context, desired) = (self.context, self.desired);
         // This function must not await: another cluster could take the slot between the check and the reservation.
         let needs_slot = self.needs_rollout_slot(observed);
@@ -105,7 +108,7 @@ impl ReconcileRound<'_> {
 
     /// Checks that the plan is safe, then runs its auxiliary tasks, such as backups. The check ([`audit`]) is
     /// independent of the planner, so that it can catch planner bugs.
-    async fn audit_and_run_tasks(
+    async fn validate_plan_and_run_tasks(
         &self,
         plan: &Plan,
         observed: &Observed,
@@ -135,7 +138,7 @@ impl ReconcileRound<'_> {
         }
         let now = context.backend.clock.now();
         let status = if electing {
-            report::provisional_status(desired, observed, now)
+            report::status_during_possible_election(desired, observed, now)
         } else {
             report::compute_status(desired, observed, plan, outcome, now)
         };
@@ -178,8 +181,8 @@ impl ReconcileRound<'_> {
             return Ok(ActionOutcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &observation.observed);
-        let asked = plan.stop_precondition(self.desired, observed);
-        let asked = asked.into_iter().chain(restore_precondition(plan, observed));
+        let asked = plan.precondition_for_stopping_pods(self.desired, observed);
+        let asked = asked.into_iter().chain(stop_for_restore_precondition(plan, observed));
         if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);
         }
@@ -196,18 +199,20 @@ impl ReconcileRound<'_> {
         executor.undrain_members(plan, observed).await;
         // The rejected object may belong to the member that is being removed.
         let leaves = matches!(plan.action, Some(Action::RemoveMember { .. }));
-        let is_rejected = |failed: &WriteFailed| failed.permanent_rejection().is_some();
+        let is_rejected = |failed: &WriteFailed| failed.wait_reason_if_permanent().is_some();
         let refused = match executor.apply_objects(plan, observed, &observation.live).await {
             Err(failed) if leaves && is_rejected(&failed) => None,
             // A rejected Service must not block changes to members.
-            Err(failed) if is_rejected(&failed) && failed.is_for_kind("Service") => Some(failed),
+            Err(failed) if is_rejected(&failed) && failed.is_for_resource_kind("Service") => {
+                Some(failed)
+            }
             declared => {
                 declared?;
                 None
             }
         };
         if let Some(fields) = executor.taken_out.get() {
-            events::report_removed_fields(self.context, self.cluster, fields).await;
+            events::report_removed_pod_template_fields(self.context, self.cluster, fields).await;
         }
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {

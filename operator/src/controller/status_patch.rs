@@ -47,11 +47,11 @@ impl CrdCompatibility {
         let without_restore = status.clone().without_restore_fields();
         let (refused, reduced) = if without_restore != *status {
             (&self.restore_fields, without_restore)
-        } else if let Some(reduced) = status.without_began_again_field() {
+        } else if let Some(reduced) = status.without_member_rebootstrap_flags() {
             // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster.
             return reduced;
         } else {
-            (&self.post_first_release_fields, status.clone().with_first_release_fields())
+            (&self.post_first_release_fields, status.clone().pruned_for_oldest_crd())
         };
         if refused.record_rejection() {
             warn!(
@@ -89,7 +89,7 @@ pub(super) fn drop_fields_unknown_to_crd(
     status: EtcdClusterStatus,
 ) -> EtcdClusterStatus {
     match &context.old_crd {
-        crd if crd.is_first_release_crd() => status.with_first_release_fields(),
+        crd if crd.is_first_release_crd() => status.pruned_for_oldest_crd(),
         crd if crd.restore_fields.is_recent() => status.without_restore_fields(),
         _ => status,
     }

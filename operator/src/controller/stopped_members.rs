@@ -82,7 +82,7 @@ async fn sync_status_with_pods(
     loop {
         sleep(pause).await;
         let _slot = slots.acquire().await;
-        let Some(_permit) = context.shard.try_acquire_work_permit(cluster.clone()) else {
+        let Some(_permit) = context.shard.try_acquire_ownership_guard(cluster.clone()) else {
             return cluster;
         };
         let Some(seen) = context.shard.cached_cluster(&cluster) else { return cluster };
@@ -99,7 +99,7 @@ async fn sync_status_with_pods(
             // A reconcile has since reached a quorum: a terminating member may still be running.
             return cluster;
         }
-        if is_lost || report::lists_stopped_as_healthy(&identity, &status, &pods) {
+        if is_lost || report::has_unreported_stopped_member(&identity, &status, &pods) {
             if write_stopped_members_status(context, &seen, &identity, pods.clone(), is_lost, limit)
                 .await
             {
@@ -147,7 +147,7 @@ async fn write_stopped_members_status(
     let status =
         if may_report_quorum_loss && report::has_unreported_quorum_loss(identity, &before, &pods) {
             report::quorum_lost_status(identity, &before, &pods, now)
-        } else if report::lists_stopped_as_healthy(identity, &before, &pods) {
+        } else if report::has_unreported_stopped_member(identity, &before, &pods) {
             report::mark_stopped_members(identity, &before, &pods, now)
         } else {
             return false;

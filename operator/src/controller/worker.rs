@@ -54,13 +54,13 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The target rate of periodic reconciles, summed over all idle clusters. The rate is limited because each reconcile
 /// opens TLS connections. This does not delay failure detection: a failed kubelet probe changes the pod's status, which
 /// triggers a reconcile.
-const IDLE_CHECKS_PER_SECOND: f64 = 50.0;
+const IDLE_RECONCILES_PER_SECOND: f64 = 50.0;
 /// The longest interval between reconciles of an idle cluster. Even with jitter, it must stay below the 5 minutes after
 /// which the `EtcdReconcileStalled` alert fires.
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
 
 /// The state that the controllers of all watched namespaces share while this operator is the leader.
-pub(super) struct LeadershipTerm<'a> {
+pub(super) struct SharedControllerState<'a> {
     pub(super) backend: &'a Backend,
     pub(super) lease: LeaseGuard,
     pub(super) rollout: FleetRollout,
@@ -90,7 +90,7 @@ pub(super) struct ReconcileContext {
 }
 
 impl ReconcileContext {
-    fn new(term: &LeadershipTerm<'_>, options: Options, watches: &ClusterWatches) -> Self {
+    fn new(term: &SharedControllerState<'_>, options: Options, watches: &ClusterWatches) -> Self {
         let instance = options.leadership.as_ref().map(|it| it.identity.clone());
         let reporter = Reporter { controller: FIELD_MANAGER.to_owned(), instance };
         Self {
@@ -113,8 +113,9 @@ impl ReconcileContext {
     }
 
     /// Returns the interval between periodic reconciles of an idle cluster in `namespace`.
-    pub(super) fn idle_interval(&self, namespace: &str) -> Duration {
-        let seconds = self.queue.effective_fleet_size(namespace) as f64 / IDLE_CHECKS_PER_SECOND;
+    pub(super) fn idle_reconcile_interval(&self, namespace: &str) -> Duration {
+        let seconds = self.queue.cluster_count_for_poll_interval(namespace) as f64
+            / IDLE_RECONCILES_PER_SECOND;
         let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);
         if needed <= self.options.look_every {
             return self.options.look_every;
@@ -161,8 +162,8 @@ impl ReconcileContext {
     }
 }
 
-pub(super) async fn run_in_namespace<F>(
-    term: &LeadershipTerm<'_>,
+pub(super) async fn run_controllers_in_namespace<F>(
+    term: &SharedControllerState<'_>,
     options: Options,
     watches: ClusterWatches,
     shutdown: Shared<F>,
@@ -250,7 +251,7 @@ async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) 
         namespace,
         cluster, error, "failed to reconcile the EtcdUsers of a missing cluster, retrying"
     );
-    Requeue::After(context.idle_interval(namespace))
+    Requeue::After(context.idle_reconcile_interval(namespace))
 }
 
 /// Requeues a failed reconcile with a delay that grows with consecutive failures.
@@ -263,7 +264,7 @@ fn requeue_after_error(
     let delay = context.memory.next_backoff_delay(
         cluster,
         class.clone(),
-        context.idle_interval(&namespace),
+        context.idle_reconcile_interval(&namespace),
     );
     let delay = delay.max(MIN_RETRY_DELAY);
     let error = error_chain_to_string(failure);

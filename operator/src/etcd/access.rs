@@ -125,7 +125,7 @@ impl fmt::Display for AccessChange {
 
 /// A dummy user name and password, used to test whether authentication is enabled. It is not `""`, because etcd rejects
 /// an empty name.
-const PROBE_USER_NAME: &str = "?";
+const DUMMY_LOGIN_USER_NAME: &str = "?";
 
 /// Infers from a failed login whether etcd authentication is enabled. Any unrelated error, such as a timeout, is
 /// returned as `Err`.
@@ -150,7 +150,8 @@ impl MemberClient {
     /// inspects the error.
     pub async fn is_auth_enabled(&self) -> Result<bool, EtcdCallError> {
         let mut client = self.client.auth_client();
-        let login = client.authenticate(PROBE_USER_NAME.to_owned(), PROBE_USER_NAME.to_owned());
+        let login =
+            client.authenticate(DUMMY_LOGIN_USER_NAME.to_owned(), DUMMY_LOGIN_USER_NAME.to_owned());
         call_with_quorum_timeout(login).await.map(|_| true).or_else(infer_auth_enabled)
     }
 
@@ -162,7 +163,7 @@ impl MemberClient {
     }
 
     /// Logs in with a password, and returns whether the token is a JWT. The client does not keep the token.
-    pub(crate) async fn issues_jwt(
+    pub(crate) async fn is_login_token_jwt(
         &self,
         username: &str,
         password: &str,

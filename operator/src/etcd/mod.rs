@@ -25,7 +25,7 @@ use crate::api::version::EtcdVersion;
 pub use crate::compat::etcd::*;
 
 /// Timeout for calls that should return almost at once, such as `Status`, a single-key read or a leadership transfer.
-pub const LOCAL_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
+pub const FAST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Timeout for calls that need quorum. Longer than a leader election.
 pub const QUORUM_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -177,14 +177,14 @@ impl MemberClient {
     }
 
     /// Returns the member's status. Does not need quorum.
-    pub async fn fetch_member_report(&self) -> Result<MemberStatusResponse, EtcdCallError> {
+    pub async fn fetch_member_status(&self) -> Result<MemberStatusResponse, EtcdCallError> {
         self.status().await.map(|(report, _)| report)
     }
 
     /// Returns the member's status and its database details. Does not need quorum.
     pub async fn status(&self) -> Result<(MemberStatusResponse, DatabaseStatus), EtcdCallError> {
         let mut client = self.client.clone();
-        let mut status = call_with_timeout(LOCAL_CALL_TIMEOUT, client.status()).await?;
+        let mut status = call_with_timeout(FAST_CALL_TIMEOUT, client.status()).await?;
         let header = status.take_header();
         let report = MemberStatusResponse {
             member_id: header.as_ref().map_or(0, ResponseHeader::member_id),
@@ -230,7 +230,7 @@ impl MemberClient {
     /// Returns this member's local copy of the member list, which may be stale.
     pub(crate) async fn local_member_list(&self) -> Result<Vec<Member>, EtcdCallError> {
         let mut client = self.client.clone();
-        let list = call_with_timeout(LOCAL_CALL_TIMEOUT, client.member_list()).await?;
+        let list = call_with_timeout(FAST_CALL_TIMEOUT, client.member_list()).await?;
         check_member_list_size(list.members())?;
         let members = list.members().iter().map(|member| Member {
             id: member.id(),
@@ -246,7 +246,7 @@ impl MemberClient {
     pub async fn confirm_quorum(&self) -> Result<(), EtcdCallError> {
         let mut client = self.client.clone();
         let read = GetOptions::new().with_count_only();
-        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
+        match call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) | Err(EtcdCallError::WantsLogin) => Ok(()),
             Err(failed) => Err(failed),
         }
@@ -264,7 +264,7 @@ impl MemberClient {
     ///
     /// # Errors
     /// See [`EtcdCallError`]; [`EtcdCallError::Compacted`] if the revision has been compacted.
-    pub async fn hash(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
+    pub async fn hash_kv_at_revision(&self, revision: i64) -> Result<KvHash, EtcdCallError> {
         let mut client = self.client.clone();
         let hashed = call_with_timeout(HASH_KV_TIMEOUT, client.hash_kv(revision)).await?;
         Ok(KvHash { revision, compact_revision: hashed.compact_version(), hash: hashed.hash() })
@@ -286,7 +286,7 @@ impl MemberClient {
         let mut client = self.client.clone();
         let revision = compact_revision.max(1);
         let read = GetOptions::new().with_count_only().with_serializable().with_revision(revision);
-        match call_with_timeout(LOCAL_CALL_TIMEOUT, client.get("\0", Some(read))).await {
+        match call_with_timeout(FAST_CALL_TIMEOUT, client.get("\0", Some(read))).await {
             Ok(_) => Ok(false),
             Err(EtcdCallError::Compacted) => Ok(true),
             Err(failed) => Err(failed),
@@ -368,7 +368,7 @@ impl MemberClient {
         let mut client = self.client.clone();
         // Raft aborts a leadership transfer after one election timeout, 1 s (Raft thesis, 3.10). etcd would keep
         // waiting, and the operator would not observe the members in the meantime.
-        call_with_timeout(LOCAL_CALL_TIMEOUT, client.move_leader(to)).await.map(drop)
+        call_with_timeout(FAST_CALL_TIMEOUT, client.move_leader(to)).await.map(drop)
     }
 }
 
@@ -398,20 +398,20 @@ const MAX_STATUS_ERRORS: usize = 32;
 const MAX_ERROR_CHARS: usize = 512;
 const MAX_LISTED_MEMBERS: usize = 32;
 const MAX_URLS_PER_MEMBER: usize = 16;
-const MAX_MEMBER_TEXT_BYTES: usize = 4096;
+const MAX_MEMBER_ENTRY_BYTES: usize = 4096;
 
 fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCallError> {
     let is_too_large = |member: &etcd_client::Member| {
         let urls = || member.peer_urls().iter().chain(member.client_urls());
         let bytes = member.name().len() + urls().map(String::len).sum::<usize>();
-        urls().count() > MAX_URLS_PER_MEMBER || bytes > MAX_MEMBER_TEXT_BYTES
+        urls().count() > MAX_URLS_PER_MEMBER || bytes > MAX_MEMBER_ENTRY_BYTES
     };
     if members.len() <= MAX_LISTED_MEMBERS && !members.iter().any(is_too_large) {
         return Ok(());
     }
     let message = format!(
         "the member list exceeds the operator's limits (at most {MAX_LISTED_MEMBERS} members, and \
-         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_TEXT_BYTES} bytes per member)"
+         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_ENTRY_BYTES} bytes per member)"
     );
     Err(EtcdCallError::ResponseTooLarge(message))
 }

@@ -51,7 +51,7 @@ struct MembershipSource<'a> {
     config: Option<&'a ConfigMap>,
     /// Existing objects that have a name the cluster needs, but do not belong to it. The operator never writes them.
     unowned: &'a [UnownedObject],
-    /// Cached result of [`Executor::is_config_current`]: whether `config` equals the ConfigMap in the API server.
+    /// Cached result of [`Executor::is_member_list_current`]: whether `config` equals the ConfigMap in the API server.
     is_latest: OnceCell<bool>,
 }
 
@@ -82,7 +82,7 @@ impl Executor<'_> {
             return Ok(());
         }
         let is_draining = must_select_by_serving_label(observed);
-        let fingerprint = self.hash_apply_inputs(plan, is_draining, live);
+        let fingerprint = self.hash_desired_and_live_state(plan, is_draining, live);
         if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
@@ -100,7 +100,12 @@ impl Executor<'_> {
 
     /// Hashes the desired state and the `resourceVersion` of each live object. While this hash is unchanged, objects
     /// that were up to date need not be compared again.
-    fn hash_apply_inputs(&self, plan: &Plan, is_draining: bool, live: &LiveObjects) -> u64 {
+    fn hash_desired_and_live_state(
+        &self,
+        plan: &Plan,
+        is_draining: bool,
+        live: &LiveObjects,
+    ) -> u64 {
         let mut hasher = DefaultHasher::new();
         DesiredStateVersion::from_cluster(self.cluster).hash(&mut hasher);
         // The template also depends on more than the spec, such as the trusted CAs.
@@ -139,7 +144,9 @@ impl Executor<'_> {
         for service in [services::peer_service(desired), client_service(desired)] {
             match self.apply_service(&service, live, membership).await {
                 // Report a rejected Service only after all other objects have been applied.
-                Err(failed) if failed.permanent_rejection().is_some() => refused = Some(failed),
+                Err(failed) if failed.wait_reason_if_permanent().is_some() => {
+                    refused = Some(failed)
+                }
                 declared => as_is &= declared?,
             }
         }
@@ -206,7 +213,7 @@ impl Executor<'_> {
         let Some(ours) = known.as_ref().filter(|it| observe::is_owned_by(*it, uid)) else {
             return Ok(true);
         };
-        if !self.are_spec_and_config_current(membership).await? {
+        if !self.are_spec_and_members_current(membership).await? {
             return Ok(false);
         }
         let (uid, version) = (ours.uid().unwrap_or_default(), ours.resource_version());
@@ -222,7 +229,7 @@ impl Executor<'_> {
     ///
     /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
     /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
-    async fn is_config_current(
+    async fn is_member_list_current(
         &self,
         membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
@@ -270,7 +277,7 @@ impl Executor<'_> {
             pod::add_pre_stop_sleep(&mut rendered["spec"]["template"]);
         }
         // Confirm that the EtcdCluster still exists, or the new pods' PVCs would be orphaned.
-        if set.is_none() && !self.live_spec_matches().await? {
+        if set.is_none() && !self.is_live_spec_unchanged().await? {
             return Ok(false);
         }
         let as_is = self.apply_if_drifted(set, &rendered, membership).await?;
@@ -314,7 +321,7 @@ impl Executor<'_> {
         if live == i32::try_from(replicas).ok() && is_noted {
             return Ok(true);
         }
-        if !self.are_spec_and_config_current(membership).await? {
+        if !self.are_spec_and_members_current(membership).await? {
             return Ok(false);
         }
         let mut change = stateful_set::replicas_patch(set, replicas);
@@ -352,7 +359,7 @@ impl Executor<'_> {
         let members = members.filter_map(|file| member_config::ordinal_of_file(identity, file));
         let missing = members.filter(|ordinal| !live.claims.contains_key(ordinal));
         let missing: Vec<String> = missing.map(|ordinal| identity.pvc_name(ordinal)).collect();
-        if missing.is_empty() || !self.are_spec_and_config_current(membership).await? {
+        if missing.is_empty() || !self.are_spec_and_members_current(membership).await? {
             return Ok(());
         }
         let class =
@@ -374,7 +381,7 @@ impl Executor<'_> {
         let mut claim = stateful_set::claim_with_owner_reference(self.desired, name.clone(), size);
         if let Some(class) = class {
             claim["spec"]["storageClassName"] = json!(class);
-            claim["metadata"]["annotations"][stateful_set::CREATED_FOR_ANNOTATION] =
+            claim["metadata"]["annotations"][stateful_set::REQUESTED_STORAGE_ANNOTATION] =
                 json!(stateful_set::format_class_and_size(class.as_deref(), size));
         }
         self.create_object::<PersistentVolumeClaim>(name, claim).await
@@ -414,11 +421,11 @@ impl Executor<'_> {
         Ok(false)
     }
 
-    async fn are_spec_and_config_current(
+    async fn are_spec_and_members_current(
         &self,
         membership: &MembershipSource<'_>,
     ) -> Result<bool, WriteFailed> {
-        Ok(self.is_spec_current().await? && self.is_config_current(membership).await?)
+        Ok(self.is_spec_current().await? && self.is_member_list_current(membership).await?)
     }
 
     async fn apply_unless_stale<K: NamespacedResource>(
@@ -427,7 +434,7 @@ impl Executor<'_> {
         rendered: &Value,
         membership: &MembershipSource<'_>,
     ) -> Result<(), WriteFailed> {
-        if self.are_spec_and_config_current(membership).await? {
+        if self.are_spec_and_members_current(membership).await? {
             self.server_side_apply(live, rendered).await?;
         }
         Ok(())

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-fn pvc_records_peer_tls(claim: &PersistentVolumeClaim) -> bool {
+fn is_annotated_with_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
 }
@@ -45,8 +45,9 @@ impl Executor<'_> {
                 claim: claim.metadata.uid.clone()?,
                 version: member.version.clone()?,
                 // An older CRD prunes `status.tls`.
-                over_tls: over_tls
-                    .unwrap_or_else(|| self.desired.tls.is_some() && pvc_records_peer_tls(claim)),
+                over_tls: over_tls.unwrap_or_else(|| {
+                    self.desired.tls.is_some() && is_annotated_with_peer_tls(claim)
+                }),
             };
             Some(data.to_string())
         };
@@ -75,7 +76,7 @@ impl Executor<'_> {
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
-                Err(failed) if failed.non_transient_error().is_some() => {
+                Err(failed) if failed.describe_if_not_transient().is_some() => {
                     refused = refused.or(Some(failed))
                 }
                 written => written?,

@@ -20,7 +20,7 @@ use crate::{
 
 /// The time for kube-proxy to apply a changed EndpointSlice, which no API reports. By default, kube-proxy syncs its
 /// rules at most once a second (`minSyncPeriod`).
-const PROXY_SYNC_DELAY: Duration = Duration::from_millis(1500);
+const KUBE_PROXY_SYNC_DELAY: Duration = Duration::from_millis(1500);
 /// How long to wait for a pod to leave the EndpointSlices before its member is stopped anyway. The EndpointSlice
 /// controller may be down, or another controller may keep resetting the pod's serving label.
 const ENDPOINT_UPDATE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,20 +42,20 @@ impl Executor<'_> {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
-            Err(failed) if failed.non_transient_error().is_some() => {
+            Err(failed) if failed.describe_if_not_transient().is_some() => {
                 debug!(error = %failed, "failed to take the member out of the client Service; continuing anyway");
                 return Ok(Ok(()));
             }
             Err(failed) => return Err(failed),
         }
         let Some(since) = progress.unlisted_since else {
-            if self.is_listed_as_ready(pod).await {
+            if self.is_ready_in_endpoint_slices(pod).await {
                 return Ok(draining(ENDPOINT_POLL_INTERVAL));
             }
             self.memory.set_endpoint_removal_time(self.cluster, Some(Instant::now()));
-            return Ok(draining(PROXY_SYNC_DELAY));
+            return Ok(draining(KUBE_PROXY_SYNC_DELAY));
         };
-        match PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
+        match KUBE_PROXY_SYNC_DELAY.saturating_sub(since.elapsed()) {
             Duration::ZERO => Ok(Ok(())),
             left => Ok(draining(left)),
         }
@@ -114,8 +114,8 @@ impl Executor<'_> {
     }
 
     /// Whether the client Service may still list `pod` as a ready endpoint. Returns `false` if RBAC forbids listing
-    /// EndpointSlices, as an earlier release's role does. The caller then only waits for [`PROXY_SYNC_DELAY`].
-    async fn is_listed_as_ready(&self, pod: &PodView) -> bool {
+    /// EndpointSlices, as an earlier release's role does. The caller then only waits for [`KUBE_PROXY_SYNC_DELAY`].
+    async fn is_ready_in_endpoint_slices(&self, pod: &PodView) -> bool {
         let service = self.desired.identity.client_service_name();
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
         let slices = match self.namespaced_api::<EndpointSlice>().list(&params).await {

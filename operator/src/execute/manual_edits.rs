@@ -38,7 +38,7 @@ const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
 ];
 
 /// Returns a StatefulSet's pod spec or a Service's ports. Only these parts are checked for manually added fields.
-fn pod_spec_or_ports(object: &Value) -> Value {
+fn pod_spec_or_service_ports(object: &Value) -> Value {
     match &object["spec"]["template"]["spec"] {
         Value::Null => json!({"ports": object["spec"]["ports"]}),
         pod => pod.clone(),
@@ -53,17 +53,17 @@ impl Executor<'_> {
         live: &K,
         desired: &Value,
     ) -> Result<bool, WriteFailed> {
-        let has = pod_spec_or_ports(&json!(live));
+        let has = pod_spec_or_service_ports(&json!(live));
         let (name, version) = (live.name_any(), live.resource_version().unwrap_or_default());
         let object = format!("{} {name}", K::kind(&()));
-        if !has_extra_fields(&has, &pod_spec_or_ports(desired))
+        if !has_extra_fields(&has, &pod_spec_or_service_ports(desired))
             || self.memory.is_added_by_webhook(self.cluster, &object, &has)
-            || self.is_version_stale::<K>(&name, &version)
+            || self.is_cached_object_stale::<K>(&name, &version)
         {
             return Ok(true);
         }
         let Ok(made) = self.dry_run_create::<K>(desired).await else { return Ok(true) };
-        let usual = pod_spec_or_ports(&made);
+        let usual = pod_spec_or_service_ports(&made);
         let is_template = !desired["spec"]["template"].is_null();
         // For Services, remove only extra ports: other controllers may add fields to the operator's ports.
         let without =
@@ -82,7 +82,7 @@ impl Executor<'_> {
         let patched =
             self.patch_if_unchanged::<K>(name, Patch::Merge, change, "the object").await?;
         let Ok(patched) = patched else { return Ok(false) };
-        let patched = pod_spec_or_ports(&json!(patched));
+        let patched = pod_spec_or_service_ports(&json!(patched));
         self.record_removed_fields(&has, &patched, is_template);
         // If the additions survived the patch, a webhook adds them on every write. Remember that to avoid a hot loop.
         let is_from_webhook = without(&patched, &usual) != patched;
@@ -118,8 +118,7 @@ impl Executor<'_> {
         };
         // If the template hash has changed, extra keys may come from an earlier spec instead of a manual edit.
         if hash(&live) == hash(desired) {
-            let nodes =
-                |set: &Value| json!({"nodeSelector": pod_spec_or_ports(set)["nodeSelector"]});
+            let nodes = |set: &Value| json!({"nodeSelector": pod_spec_or_service_ports(set)["nodeSelector"]});
             self.record_removed_fields(&nodes(&live), &nodes(desired), true);
         }
     }

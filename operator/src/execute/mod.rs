@@ -112,7 +112,7 @@ impl Executor<'_> {
             }
             Action::RestartPod { ordinal, uid, why } => {
                 let pod = pod(ordinal, uid);
-                match self.prepare_action(&action, Instant::now(), observed).await? {
+                match self.check_preconditions_and_drain(&action, Instant::now(), observed).await? {
                     Ok(()) => self.restart_pod(*ordinal, pod, *why, plan, observed).await?,
                     Err(why) => Err(why),
                 }
@@ -148,7 +148,7 @@ impl Executor<'_> {
             Ok(member) => member,
             Err(why) => return Ok(Err(why)),
         };
-        Ok(match self.prepare_action(action, began, observed).await? {
+        Ok(match self.check_preconditions_and_drain(action, began, observed).await? {
             Ok(()) => self.send_action_to_member(&member, action).await,
             Err(why) => Err(why),
         })
@@ -158,7 +158,7 @@ impl Executor<'_> {
     ///
     /// The action is deferred while the member drains, and each retry checks the preconditions again. Once the member
     /// is drained, no further request delays the action after the check.
-    async fn prepare_action(
+    async fn check_preconditions_and_drain(
         &self,
         action: &Action,
         observed_at: Instant,
@@ -217,7 +217,8 @@ impl Executor<'_> {
         // Acting on an outdated spec is the "time travel" bug of the Sieve paper on testing Kubernetes controllers.
         let ask = || async {
             // Skip the read if a recent API server response already confirmed this version.
-            Ok(self.memory.is_cached_spec_current(self.cluster) || self.live_spec_matches().await?)
+            Ok(self.memory.is_cached_spec_current(self.cluster)
+                || self.is_live_spec_unchanged().await?)
         };
         self.latest.get_or_try_init(ask).await.copied()
     }
@@ -229,7 +230,7 @@ impl Executor<'_> {
     }
 
     /// Fetches the EtcdCluster, and returns whether it still exists with the spec that this reconcile started from.
-    async fn live_spec_matches(&self) -> Result<bool, WriteFailed> {
+    async fn is_live_spec_unchanged(&self) -> Result<bool, WriteFailed> {
         let live = self.read_live_cluster().await?;
         Ok(live.is_some_and(|live| self.memory.confirm_cached_spec(self.cluster, &live)))
     }
@@ -256,7 +257,7 @@ impl Executor<'_> {
             match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
                 Ok(client)
                     if matches!(endpoint, MemberEndpoint::Pod(_))
-                        || reports_observed_member_list(&client, observed).await =>
+                        || has_expected_member_list(&client, observed).await =>
                 {
                     return Ok(client);
                 }
@@ -277,7 +278,7 @@ impl Executor<'_> {
 /// Whether `member` reports the same member list that the plan was based on. This guards against changing the wrong
 /// cluster: the URL of an external member could lead to any etcd cluster, even one that the operator may not join or
 /// whose quorum it has not checked.
-async fn reports_observed_member_list(member: &MemberClient, observed: &Observed) -> bool {
+async fn has_expected_member_list(member: &MemberClient, observed: &Observed) -> bool {
     let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
         members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()
     };

@@ -108,7 +108,7 @@ impl WriteFailed {
     /// Converts a permanent rejection by the API server into a wait reason for the cluster's status. A rejection is
     /// permanent if the request is invalid, over quota or forbidden. Returns `None` for any other error.
     #[must_use]
-    pub fn permanent_rejection(&self) -> Option<Waiting> {
+    pub fn wait_reason_if_permanent(&self) -> Option<Waiting> {
         permanent_rejection(&self.source).map(|answer| Waiting::KubernetesRefuses {
             what: self.describe_request(),
             why: answer.message.clone(),
@@ -117,7 +117,7 @@ impl WriteFailed {
 
     /// Returns `(request description, API server message)`, or `None` if the failure is transient. Only these failures
     /// are transient: no response, a conflict (409), and overload (429, 503, 504). An unavailable webhook is not.
-    pub(crate) fn non_transient_error(&self) -> Option<(String, String)> {
+    pub(crate) fn describe_if_not_transient(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {
                 Some((self.describe_request(), answer.message.clone()))
@@ -126,7 +126,7 @@ impl WriteFailed {
         }
     }
 
-    pub(crate) fn is_for_kind(&self, kind: &str) -> bool {
+    pub(crate) fn is_for_resource_kind(&self, kind: &str) -> bool {
         self.kind == kind
     }
 

@@ -93,7 +93,7 @@ impl Executor<'_> {
     }
 
     async fn check_spec_unchanged(&self) -> Result<(), DeferReason> {
-        match self.live_spec_matches().await {
+        match self.is_live_spec_unchanged().await {
             Ok(true) => Ok(()),
             _ => Err(DeferReason::Stale("the EtcdCluster")),
         }
@@ -200,7 +200,7 @@ impl Executor<'_> {
         let asked = staying.map(async |(endpoint, _)| {
             let dial = self.backend.etcd.as_ref();
             let member = self.connections.connect(dial, endpoint).await.ok()?;
-            member.fetch_member_report().await.ok()?.leader
+            member.fetch_member_status().await.ok()?.leader
         });
         if join_all(asked).await.iter().all(Option::is_some) {
             return Ok(());

@@ -126,7 +126,7 @@ impl Executor<'_> {
         seen: ObservedVersion<'_>,
     ) -> StepResult {
         let name = self.desired.identity.member_name(ordinal);
-        let change = pod::resync_patch(seen.uid, seen.version);
+        let change = pod::trigger_kubelet_sync_patch(seen.uid, seen.version);
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
@@ -143,7 +143,8 @@ impl Executor<'_> {
         if recorded == Some(&time) || !self.is_spec_current().await? {
             return Ok(());
         }
-        let (name, change) = (set.name_any(), stateful_set::pod_missing_patch(set, &time));
+        let (name, change) =
+            (set.name_any(), stateful_set::trigger_stateful_set_sync_patch(set, &time));
         let asked = self.strategic_patch::<StatefulSet>(name, change, "the StatefulSet");
         // A conflict is harmless: any other change also triggers the controller.
         asked.await.map(drop)

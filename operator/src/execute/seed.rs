@@ -8,10 +8,10 @@ use serde_json::json;
 use super::{Executor, WriteFailed, new_write_error, write::delete_with_grace_period};
 use crate::{
     observe::Observed,
-    plan::{SeedDeletion, SeedStep},
+    plan::{SeedPodDeletionMode, SeedStep},
     resources::{
         FIELD_MANAGER,
-        pod::resync_patch,
+        pod::trigger_kubelet_sync_patch,
         seed_pod::{
             INITIAL_SPEC_ANNOTATION, InitialCluster, initial_size_limit_patch, seed_pod,
             seed_pod_name, size_and_template_hash,
@@ -45,7 +45,7 @@ impl Executor<'_> {
             SeedStep::Resync { ordinal } => {
                 let Some(seed) = observed.seeds.get(ordinal) else { return Ok(()) };
                 let name = seed_pod_name(&self.desired.identity, *ordinal);
-                let change = resync_patch(&seed.pod.uid, &seed.pod.revision);
+                let change = trigger_kubelet_sync_patch(&seed.pod.uid, &seed.pod.revision);
                 self.strategic_patch::<Pod>(name, change, "the seed pod").await.map(drop)
             }
             SeedStep::Limit { members } => {
@@ -97,7 +97,7 @@ impl Executor<'_> {
         &self,
         ordinal: u32,
         uid: &str,
-        mode: SeedDeletion,
+        mode: SeedPodDeletionMode,
     ) -> Result<(), WriteFailed> {
         let (pods, name) =
             (self.namespaced_api::<Pod>(), seed_pod_name(&self.desired.identity, ordinal));
@@ -108,10 +108,11 @@ impl Executor<'_> {
             return Ok(());
         }
         self.memory.record_applied(self.cluster, object, &request, None);
-        let grace = if mode == SeedDeletion::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
+        let grace =
+            if mode == SeedPodDeletionMode::Forced { 0 } else { SEED_POD_GRACE_PERIOD_SECS };
         let mut done =
             delete_with_grace_period(&pods, &name, Some(uid.to_owned()), Some(grace)).await;
-        if done.is_ok() && mode == SeedDeletion::ForMembers {
+        if done.is_ok() && mode == SeedPodDeletionMode::ForMembers {
             let patch = Patch::Merge(json!({"metadata": {"uid": uid, "labels": null}}));
             done = pods.patch(&name, &PatchParams::apply(FIELD_MANAGER), &patch).await.map(drop);
         }

@@ -61,9 +61,9 @@ impl Executor<'_> {
         let volumes: Api<PersistentVolume> = Api::all(self.backend.kube.clone());
         let retained = Patch::Merge(stateful_set::retain_reclaim_policy_patch());
         let how = match volumes.patch(volume, &params, &retained).await {
-            Ok(_) => stateful_set::RETAINED_OBJECT_PV,
+            Ok(_) => stateful_set::RETAIN_PV_ANNOTATION_VALUE,
             Err(kube::Error::Api(status)) if [403, 404].contains(&status.code) => {
-                stateful_set::RETAINED_OBJECT_PVC
+                stateful_set::RETAIN_PVC_ANNOTATION_VALUE
             }
             Err(source) => {
                 let name = volume.to_owned();

@@ -104,7 +104,7 @@ impl Executor<'_> {
         params: DeleteParams,
         description: &'static str,
     ) -> StepResult {
-        if self.is_version_stale::<K>(&name, seen.version) {
+        if self.is_cached_object_stale::<K>(&name, seen.version) {
             return Ok(Err(DeferReason::Stale(description)));
         }
         let (uid, resource_version) = (Some(seen.uid.to_owned()), Some(seen.version.to_owned()));
@@ -139,7 +139,7 @@ impl Executor<'_> {
         description: &'static str,
     ) -> Result<Result<Option<K>, DeferReason>, WriteFailed> {
         let seen = change["metadata"]["resourceVersion"].as_str().unwrap_or_default().to_owned();
-        if self.is_version_stale::<K>(&name, &seen) {
+        if self.is_cached_object_stale::<K>(&name, &seen) {
             return Ok(Err(DeferReason::Stale(description)));
         }
         let params = PatchParams::apply(FIELD_MANAGER);
@@ -175,7 +175,7 @@ impl Executor<'_> {
     }
 
     /// Whether this `resourceVersion` of the object is known to be outdated, which means that the cache is stale.
-    pub(super) fn is_version_stale<K: NamespacedResource>(
+    pub(super) fn is_cached_object_stale<K: NamespacedResource>(
         &self,
         name: &str,
         version: &str,

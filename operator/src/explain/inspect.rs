@@ -19,7 +19,7 @@ use crate::{
     api::{EtcdBackup, EtcdCluster, EtcdUser, TenantPolicy},
     backend::{Backend, BoxFuture},
     controller::{
-        MANAGED_BY_SELECTOR, ReconcileFailed, detect_setup_change, load_desired_state,
+        MANAGED_BY_SELECTOR, ReconcileFailed, detect_member_config_change, load_desired_state,
         read_current_certificates,
     },
     k8s::{
@@ -29,7 +29,7 @@ use crate::{
     observe::{
         ClusterIndexes, CompressedObject, ConnectionPool, CorruptionVerdict, KubernetesObserver,
         LatestBackupTracker, ObjectCaches, ObjectCompressor, Observed, cluster_of_backup_pod,
-        detect_other_operator, observe_permitted_members,
+        detect_other_operator, observe_members_and_authorize_join,
     },
     plan::{LEARNER_TIMEOUT, plan},
     resources::backup::agent_pod::BACKUP_LABEL,
@@ -87,9 +87,11 @@ async fn observe_and_explain(
     let clusters = store_from_objects(drill);
     let observer = ClusterObserver { backend, stores, clusters, valid, certificates };
     let setup = CurrentMemberConfig::from_status(&observer.valid.cluster, domain);
-    let (mut desired, mut observed) = observer.observe_with_setup(&setup).await?;
-    if let Some(setup) = detect_setup_change(&setup, &desired, &observed, backend.clock.now()) {
-        (desired, observed) = observer.observe_with_setup(&setup).await?;
+    let (mut desired, mut observed) = observer.observe_with_member_config(&setup).await?;
+    if let Some(setup) =
+        detect_member_config_change(&setup, &desired, &observed, backend.clock.now())
+    {
+        (desired, observed) = observer.observe_with_member_config(&setup).await?;
     }
     let plan = plan(&desired, &observed, backend.clock.now());
     let mut explanation = Explanation::from_plan(&desired, &observed, &plan);
@@ -109,7 +111,7 @@ struct ClusterObserver<'a> {
 
 impl ClusterObserver<'_> {
     /// Returns the desired and observed state, assuming that the members are configured as in `setup`.
-    async fn observe_with_setup(
+    async fn observe_with_member_config(
         &self,
         setup: &CurrentMemberConfig,
     ) -> Result<(Desired, Observed), ExplainFailed> {
@@ -142,12 +144,16 @@ impl ClusterObserver<'_> {
         // Skip the corruption check, which would make every member hash all its keys on each `explain`.
         objects.observed.corruption = CorruptionVerdict::Unclear;
         let certificates = certificates.cloned().unwrap_or_default();
-        let connections =
-            ConnectionPool::default().for_cluster(&self.valid.cluster, &desired, &certificates);
+        let connections = ConnectionPool::default().with_cluster_credentials(
+            &self.valid.cluster,
+            &desired,
+            &certificates,
+        );
         // Only the running operator knows its policy.
         let (policy, observed) = (TenantPolicy::default(), objects.observed);
         let observed =
-            observe_permitted_members(backend, &policy, &desired, observed, &connections).await;
+            observe_members_and_authorize_join(backend, &policy, &desired, observed, &connections)
+                .await;
         Ok((desired, observed))
     }
 }
@@ -167,13 +173,15 @@ impl From<ReconcileFailed> for ExplainFailed {
 
 async fn load_stores(client: &Client, namespace: &str) -> Result<ObjectCaches, ExplainFailed> {
     Ok(ObjectCaches {
-        pods: load_store(client, namespace).await?,
-        claims: load_store(client, namespace).await?,
-        stateful_sets: load_store(client, namespace).await?,
-        config_maps: load_store(client, namespace).await?,
-        services: load_store(client, namespace).await?,
-        budgets: load_store(client, namespace).await?,
-        policies: load_store(client, namespace).await.unwrap_or_else(|_| reflector::store().0),
+        pods: list_objects_into_store(client, namespace).await?,
+        claims: list_objects_into_store(client, namespace).await?,
+        stateful_sets: list_objects_into_store(client, namespace).await?,
+        config_maps: list_objects_into_store(client, namespace).await?,
+        services: list_objects_into_store(client, namespace).await?,
+        budgets: list_objects_into_store(client, namespace).await?,
+        policies: list_objects_into_store(client, namespace)
+            .await
+            .unwrap_or_else(|_| reflector::store().0),
         users: load_users(client, namespace).await,
         latest_backups: load_backups(client, namespace).await,
         changed: Arc::default(),
@@ -201,7 +209,7 @@ async fn load_backups(client: &Client, namespace: &str) -> LatestBackupTracker {
     latest
 }
 
-async fn load_store<K: NamespacedResource + 'static>(
+async fn list_objects_into_store<K: NamespacedResource + 'static>(
     client: &Client,
     namespace: &str,
 ) -> Result<Store<CompressedObject<K>>, ExplainFailed> {

@@ -16,7 +16,7 @@ use crate::{
     controller::ReconcileFailed,
     etcd::{LOGIN_REQUIRED_MESSAGE, Member, MemberStatusResponse},
     observe::{Membership, Observed},
-    plan::{Gate, Plan, quorum_size},
+    plan::{Plan, QuorumGate, quorum_size},
     resources::stateful_set::RENDERING_VERSION,
     validate::{Desired, InvalidSpec},
 };
@@ -120,7 +120,7 @@ impl Explanation {
     pub fn from_plan(desired: &Desired, observed: &Observed, plan: &Plan) -> Self {
         let identity = &desired.identity;
         let gate = observed.membership.members().map(|members| {
-            let gate = Gate::new(observed, members);
+            let gate = QuorumGate::new(observed, members);
             let voters = gate.voter_count();
             QuorumSummary { voters, healthy: gate.healthy_count(), quorum: quorum_size(voters) }
         });
@@ -145,7 +145,7 @@ impl Explanation {
             next,
             waiting,
             rule: plan.rule,
-            notes: collect_notes(desired, observed, plan),
+            notes: collect_explanation_notes(desired, observed, plan),
         }
     }
 }
@@ -163,7 +163,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
     ordinals.extend(observed.pods.keys().chain(observed.claims.keys()));
     ordinals.sort_unstable();
     ordinals.dedup();
-    let gate = Gate::new(observed, list);
+    let gate = QuorumGate::new(observed, list);
     let external = list.iter().filter(|it| identity.ordinal_of_member(&it.peer_urls).is_none());
     let external =
         external.map(|member| summarize_external_member(desired, observed, &gate, member));
@@ -194,7 +194,7 @@ fn summarize_members(desired: &Desired, observed: &Observed) -> Vec<MemberSummar
 fn summarize_external_member(
     desired: &Desired,
     observed: &Observed,
-    quorum_gate: &Gate,
+    quorum_gate: &QuorumGate,
     member: &Member,
 ) -> MemberSummary {
     MemberSummary {
@@ -311,7 +311,7 @@ fn next_steps(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String
     next
 }
 
-fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
+fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<String> {
     let mut notes = Vec::new();
     if !observed.reports.is_empty() && observed.reports.values().all(Result::is_err) {
         notes.push(format!(
@@ -323,7 +323,7 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
         ));
         notes.extend(last_status_notes(&observed.status));
     }
-    notes.extend(skipped_check_notes(desired, observed).map(str::to_owned));
+    notes.extend(describe_skipped_checks(desired, observed).map(str::to_owned));
     if desired.paused {
         let describe = |next| format!(". Without the pause, the operator would {next}");
         let next = plan.on_hold.as_ref().map(|it| it.describe(&desired.identity));
@@ -346,7 +346,7 @@ fn collect_notes(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Str
 }
 
 /// Returns notes on the checks that `operator explain` skips. The running operator's next step may depend on them.
-fn skipped_check_notes(
+fn describe_skipped_checks(
     desired: &Desired,
     observed: &Observed,
 ) -> impl Iterator<Item = &'static str> {

@@ -21,13 +21,13 @@ const MAX_CONCURRENT_REQUESTS: usize = 32;
 const MAX_REQUESTS_PER_NAMESPACE: usize = MAX_CONCURRENT_REQUESTS / 2;
 
 #[derive(Debug)]
-struct Permits {
+struct RequestSemaphores {
     all: Semaphore,
     /// The permits of each namespace with a request in progress.
     by_namespace: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 
-impl Permits {
+impl RequestSemaphores {
     fn namespace_semaphore(&self, uri: &Uri) -> Option<Arc<Semaphore>> {
         let namespace = uri.path().split('/').skip_while(|it| *it != "namespaces").nth(1)?;
         let mut known = self.by_namespace.lock().unwrap_or_else(PoisonError::into_inner);
@@ -39,11 +39,11 @@ impl Permits {
 
 /// Tower layer that queues API requests while 32 others are in flight.
 #[derive(Clone, Debug)]
-pub struct ConcurrencyLimitLayer(Arc<Permits>);
+pub struct ConcurrencyLimitLayer(Arc<RequestSemaphores>);
 
 impl Default for ConcurrencyLimitLayer {
     fn default() -> Self {
-        Self(Arc::new(Permits {
+        Self(Arc::new(RequestSemaphores {
             all: Semaphore::new(MAX_CONCURRENT_REQUESTS),
             by_namespace: Mutex::default(),
         }))
@@ -54,7 +54,7 @@ impl Default for ConcurrencyLimitLayer {
 #[derive(Clone, Debug)]
 pub struct ConcurrencyLimit<S> {
     service: S,
-    permits: Arc<Permits>,
+    permits: Arc<RequestSemaphores>,
 }
 
 impl<S> Layer<S> for ConcurrencyLimitLayer {

@@ -52,14 +52,14 @@ fn parse_requirement(text: &str) -> Option<Expression> {
 fn parse_key(text: &str) -> Option<String> {
     let text = text.trim();
     let mut parts = text.splitn(2, '/');
-    parts.all(|it| !it.is_empty() && is_label_text(it)).then(|| text.to_owned())
+    parts.all(|it| !it.is_empty() && has_valid_label_characters(it)).then(|| text.to_owned())
 }
 
 fn parse_value(text: &str) -> Option<String> {
-    Some(text.trim()).filter(|it| is_label_text(it)).map(str::to_owned)
+    Some(text.trim()).filter(|it| has_valid_label_characters(it)).map(str::to_owned)
 }
 
-fn is_label_text(text: &str) -> bool {
+fn has_valid_label_characters(text: &str) -> bool {
     let is_alphanumeric = |it: char| it.is_ascii_alphanumeric();
     text.is_empty()
         || text.starts_with(is_alphanumeric)

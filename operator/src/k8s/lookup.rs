@@ -18,12 +18,12 @@ pub async fn find_by_name<K>(api: &Api<K>, name: &str) -> kube::Result<Option<K>
 where
     K: Clone + DeserializeOwned + Debug,
 {
-    if is_possible_name(name) { api.get_opt(name).await } else { Ok(None) }
+    if is_url_safe_object_name(name) { api.get_opt(name).await } else { Ok(None) }
 }
 
 /// Whether `name` has only the characters of a DNS name, so that it is safe in a request path.
 #[must_use]
-pub fn is_possible_name(name: &str) -> bool {
+pub fn is_url_safe_object_name(name: &str) -> bool {
     name.len() <= MAX_NAME_LENGTH
         && name.starts_with(|it: char| it.is_ascii_alphanumeric())
         && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-' || it == '.')
@@ -35,9 +35,9 @@ mod tests {
 
     #[test]
     fn text_that_would_change_a_request_path_is_no_name() {
-        assert!(is_possible_name("demo-2026.12"));
+        assert!(is_url_safe_object_name("demo-2026.12"));
         for text in ["", "..", "a/status", "?watch=true", "a#b", "2026-12-20 10:03 UTC"] {
-            assert!(!is_possible_name(text), "{text}");
+            assert!(!is_url_safe_object_name(text), "{text}");
         }
     }
 }

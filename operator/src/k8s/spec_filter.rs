@@ -26,7 +26,7 @@ pub const MAX_SPEC_VALUES: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
 /// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OverLimitSpec`].
-const OVER_LIMIT_FIELD: &str = "etcd.etcd.io/over-limit";
+const OVERSIZED_SPEC_PLACEHOLDER_KEY: &str = "etcd.etcd.io/over-limit";
 
 /// Describes a spec that was too large or too deep to be parsed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ pub(crate) struct OverLimitSpec {
 impl OverLimitSpec {
     /// Parses the placeholder that the filter puts in place of an oversized spec. Returns `None` for a normal `spec`.
     pub(crate) fn from_spec(spec: &Value) -> Option<Self> {
-        Self::deserialize(spec.get(OVER_LIMIT_FIELD)?).ok()
+        Self::deserialize(spec.get(OVERSIZED_SPEC_PLACEHOLDER_KEY)?).ok()
     }
 
     pub(crate) fn message(&self) -> String {
@@ -138,7 +138,7 @@ impl StringScanner {
         true
     }
 
-    fn has_just_read_encryption_setting(&self) -> bool {
+    fn last_string_indicates_encryption(&self) -> bool {
         let text = &self.start;
         !self.is_open && (text.starts_with(b"age1") || text.eq_ignore_ascii_case(b"encryption"))
     }
@@ -169,10 +169,12 @@ impl BufferedJsonValue {
         }
     }
 
-    fn into_output(self) -> Vec<u8> {
+    fn into_filtered_json(self) -> Vec<u8> {
         match (self.is_spec, self.measured.is_over_limit()) {
             (false, _) => b"[]".to_vec(),
-            (true, true) => json!({OVER_LIMIT_FIELD: self.measured}).to_string().into_bytes(),
+            (true, true) => {
+                json!({OVERSIZED_SPEC_PLACEHOLDER_KEY: self.measured}).to_string().into_bytes()
+            }
             (true, false) => self.text,
         }
     }
@@ -196,12 +198,12 @@ impl SpecFilter {
             let is_in_string = self.strings.scan(byte);
             let ends_value = !is_in_string && matches!(byte, b',' | b'}');
             if let Some(held) = self.held.take_if(|held| ends_value && held.depth == 0) {
-                output.extend(held.into_output());
+                output.extend(held.into_filtered_json());
             }
             if let Some(held) = &mut self.held {
                 held.push(byte, is_in_string);
                 held.measured.mentions_encryption |=
-                    is_in_string && self.strings.has_just_read_encryption_setting();
+                    is_in_string && self.strings.last_string_indicates_encryption();
                 continue;
             }
             output.push(byte);
@@ -223,14 +225,14 @@ impl SpecFilter {
                 self.key = JsonKey::from_name(&self.strings.start);
                 let is_spec = matches!(self.key, JsonKey::Spec);
                 self.held = self
-                    .is_at_filtered_value()
+                    .is_spec_or_managed_fields()
                     .then(|| BufferedJsonValue { is_spec, ..BufferedJsonValue::default() });
             }
             _ => {}
         }
     }
 
-    fn is_at_filtered_value(&self) -> bool {
+    fn is_spec_or_managed_fields(&self) -> bool {
         let within_resource = match self.path.as_slice() {
             [_, JsonKey::Items, _, rest @ ..]
             | [_, JsonKey::Object, rest @ ..]

@@ -8,7 +8,7 @@ use operator::{
     Options,
     api::TenantPolicy,
     controller::ShardSelectors,
-    k8s::{label_selector::parse_selector, lookup::is_possible_name},
+    k8s::{label_selector::parse_selector, lookup::is_url_safe_object_name},
     memory::RolloutLimits,
     resources::FIELD_MANAGER,
 };
@@ -125,7 +125,7 @@ fn parse_count(text: &str) -> Result<usize, &'static str> {
 
 /// Trims and validates one entry of a comma-separated flag value. Fails with `hint` if the entry is invalid. An empty
 /// entry is accepted, to allow a trailing comma.
-fn parse_entry(
+fn parse_flag_list_entry(
     text: &str,
     is_valid: fn(&str) -> bool,
     hint: &'static str,
@@ -134,25 +134,25 @@ fn parse_entry(
 }
 
 fn parse_service_account(text: &str) -> Result<String, &'static str> {
-    parse_entry(
+    parse_flag_list_entry(
         text,
-        |it| it.splitn(2, '/').all(is_possible_name),
+        |it| it.splitn(2, '/').all(is_url_safe_object_name),
         "expected NAME or NAMESPACE/NAME",
     )
 }
 
 fn parse_issuer(text: &str) -> Result<String, &'static str> {
     let is_valid =
-        |it: &str| it.strip_suffix("/*").unwrap_or(it).splitn(2, '/').all(is_possible_name);
-    parse_entry(text, is_valid, "expected NAME, KIND/NAME or Issuer/*")
+        |it: &str| it.strip_suffix("/*").unwrap_or(it).splitn(2, '/').all(is_url_safe_object_name);
+    parse_flag_list_entry(text, is_valid, "expected NAME, KIND/NAME or Issuer/*")
 }
 
 fn parse_join_target(text: &str) -> Result<String, &'static str> {
     let is_valid = |it: &str| {
         it.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-            || is_possible_name(it.strip_prefix("*.").unwrap_or(it))
+            || is_url_safe_object_name(it.strip_prefix("*.").unwrap_or(it))
     };
-    parse_entry(
+    parse_flag_list_entry(
         text,
         is_valid,
         "expected HOST or *.SUFFIX, without a scheme, port or prefix length",

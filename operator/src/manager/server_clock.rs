@@ -15,7 +15,7 @@ use crate::backend::{Clock, SystemClock};
 
 /// The smallest clock difference from the API server that is corrected. A smaller one may be caused only by latency, or
 /// by the one-second resolution of the `Date` header.
-const MIN_SKEW_SECONDS: i64 = 3;
+const CLOCK_SKEW_THRESHOLD_SECONDS: i64 = 3;
 
 /// The system clock, corrected by its offset from the API server's. Clones share the offset.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +38,7 @@ impl ServerClock {
     fn update_offset(&self, date: &str, now: Timestamp) {
         let Ok(server) = DateTimeParser::new().parse_timestamp(date) else { return };
         let ahead = server.as_second() - now.as_second();
-        let ahead = if ahead.abs() < MIN_SKEW_SECONDS { 0 } else { ahead };
+        let ahead = if ahead.abs() < CLOCK_SKEW_THRESHOLD_SECONDS { 0 } else { ahead };
         self.ahead.store(ahead, Ordering::Relaxed);
     }
 

@@ -14,7 +14,7 @@ const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const STABLE_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 const ROTATION_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Recheck interval while a new cluster is waiting for a certificate to be signed, which is usually quick.
-const SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const CERTIFICATE_SIGNING_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub(super) struct CachedCertificates {
@@ -54,7 +54,7 @@ impl ReconcileMemory {
 
     /// Sets the cluster's certificate cache entry to expire after `ttl`. A changed fingerprint, for example after a
     /// spec edit, still invalidates the entry earlier.
-    pub(crate) fn extend_certificate_cache(&self, cluster: &EtcdCluster, ttl: Duration) {
+    pub(crate) fn set_certificate_cache_ttl(&self, cluster: &EtcdCluster, ttl: Duration) {
         self.with_cluster_memory(cluster, |state| {
             state.certificates.iter_mut().for_each(|it| it.until = Instant::now() + ttl);
         });
@@ -75,7 +75,7 @@ impl ReconcileMemory {
         let time = match (is_up_to_date, certificates.is_awaited) {
             (true, _) => STABLE_CERTS_RECHECK_INTERVAL,
             (false, false) => ROTATION_RECHECK_INTERVAL,
-            (false, true) => SIGNING_POLL_INTERVAL,
+            (false, true) => CERTIFICATE_SIGNING_POLL_INTERVAL,
         };
         let time = if is_up_to_date { time.min(remaining_validity) } else { time };
         let (seen, certificates) = (Instant::now(), certificates.clone());

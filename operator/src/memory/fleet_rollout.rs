@@ -24,9 +24,9 @@ use super::{ReconcileMemory, cluster_key};
 use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// Time that a restarted member has to become healthy before the restart counts as failed. It normally takes seconds.
-const FAILED_RESTART_TIMEOUT: Duration = Duration::from_secs(300);
+const RESTARTED_MEMBER_RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a cluster may hold a rollout slot without restarting a member. After that, another cluster may take it.
-const IDLE_SLOT_TIMEOUT: Duration = Duration::from_secs(30);
+const ROLLOUT_SLOT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limits on the restarts that follow an upgrade of the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl RolloutSlot {
 
     fn has_failed(&self) -> bool {
         self.restarted.is_some()
-            && self.earlier_downtime + self.since.elapsed() >= FAILED_RESTART_TIMEOUT
+            && self.earlier_downtime + self.since.elapsed() >= RESTARTED_MEMBER_RECOVERY_TIMEOUT
     }
 }
 
@@ -94,7 +94,9 @@ impl FleetRollout {
     /// Returns why the cluster must wait before it restarts a member for an operator upgrade, or `None` if it need not.
     pub(crate) fn wait_reason(&self, cluster: &ClusterKey) -> Option<String> {
         let mut slots = self.lock();
-        slots.retain(|_, it| it.restarted.is_some() || it.since.elapsed() < IDLE_SLOT_TIMEOUT);
+        slots.retain(|_, it| {
+            it.restarted.is_some() || it.since.elapsed() < ROLLOUT_SLOT_IDLE_TIMEOUT
+        });
         let (mut failures, mut namespaces) = (0, BTreeSet::new());
         for ((namespace, cluster), slot) in slots.iter_mut().filter(|(_, it)| it.has_failed()) {
             failures += 1;
@@ -125,7 +127,7 @@ impl FleetRollout {
     }
 
     /// Gives the cluster a rollout slot, which permits it to restart members. Returns `false` if it already had one.
-    pub(crate) fn reserve(&self, cluster: &ClusterKey) -> bool {
+    pub(crate) fn reserve_slot(&self, cluster: &ClusterKey) -> bool {
         let mut slots = self.lock();
         !slots.contains_key(cluster)
             && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
@@ -142,7 +144,7 @@ impl FleetRollout {
     }
 
     /// Records that a previous operator process restarted `member`, which has now been down for `downtime`.
-    pub(crate) fn record_inherited_restart(
+    pub(crate) fn record_restart_by_previous_operator(
         &self,
         cluster: &ClusterKey,
         member: RestartedMember,
@@ -155,14 +157,18 @@ impl FleetRollout {
     /// Records that the cluster's restarted member is healthy. Frees the rollout slot unless `needs_slot` is true.
     pub(crate) fn record_recovery(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
-        if needs_slot { self.set_restarted_member(cluster, None) } else { self.release(cluster) }
+        if needs_slot {
+            self.set_restarted_member(cluster, None)
+        } else {
+            self.release_slot(cluster)
+        }
     }
 
     pub(crate) fn restarted_member(&self, cluster: &ClusterKey) -> Option<RestartedMember> {
         self.lock().get(cluster)?.restarted.clone()
     }
 
-    pub(crate) fn release(&self, cluster: &ClusterKey) {
+    pub(crate) fn release_slot(&self, cluster: &ClusterKey) {
         self.lock().remove(cluster);
     }
 
@@ -198,7 +204,7 @@ impl ReconcileMemory {
     ) -> Option<String> {
         let key = cluster_key(cluster);
         if self.track_user_edit_during_rollout(cluster, outdated_pod_count > 0, is_edited) {
-            self.rollout.release(&key);
+            self.rollout.release_slot(&key);
             return None;
         }
         let reason = self.rollout.wait_reason(&key);
@@ -211,7 +217,7 @@ impl ReconcileMemory {
     /// Releases the cluster's rollout slot.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
         self.track_user_edit_during_rollout(cluster, false, false);
-        self.rollout.release(&cluster_key(cluster));
+        self.rollout.release_slot(&cluster_key(cluster));
     }
 }
 
@@ -239,7 +245,7 @@ mod tests {
         rollout.set_restarted_member(&key("a"), None);
         assert!(rollout.wait_reason(&key("c")).is_some());
         assert_eq!(rollout.wait_reason(&key("a")), None);
-        advance(IDLE_SLOT_TIMEOUT).await;
+        advance(ROLLOUT_SLOT_IDLE_TIMEOUT).await;
         assert_eq!(rollout.wait_reason(&key("c")), None);
     }
 
@@ -248,11 +254,11 @@ mod tests {
         let rollout = FleetRollout::new(RolloutLimits { width: 1, max_failures: 2 });
         for name in ["tenant-a", "tenant-b"] {
             restart(&rollout, name);
-            advance(FAILED_RESTART_TIMEOUT).await;
+            advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         }
         let why = rollout.wait_reason(&key("c")).expect("the rollout has halted");
         assert!(why.contains("not healthy") && !why.contains("tenant"), "{why}");
-        rollout.release(&key("tenant-a"));
+        rollout.release_slot(&key("tenant-a"));
         assert_eq!(rollout.wait_reason(&key("c")), None);
     }
 
@@ -263,12 +269,12 @@ mod tests {
         restart(&rollout, "a");
         rollout.record_recovery(&key("a"), false);
         restart(&rollout, "b");
-        advance(FAILED_RESTART_TIMEOUT).await;
+        advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         assert!(
             rollout.wait_reason(&key("c")).is_some() && rollout.wait_reason(&other("x")).is_none()
         );
         rollout.set_restarted_member(&other("x"), rollout.restarted_member(&key("b")));
-        advance(FAILED_RESTART_TIMEOUT).await;
+        advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         assert!(rollout.wait_reason(&other("y")).is_some(), "two namespaces have failed");
     }
 }

@@ -87,7 +87,7 @@ impl ReconcileMemory {
     /// Drops the state of a cluster that was deleted or has moved to another shard.
     pub(crate) fn forget_cluster(&self, cluster: &ClusterKey) {
         self.clusters.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
-        self.rollout.release(cluster);
+        self.rollout.release_slot(cluster);
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ClusterKey, Box<ClusterMemory>>> {

@@ -1,7 +1,7 @@
 //! Remembers versions of an EtcdCluster's status that are newer than the one in the cache.
 //!
 //! Invariants: after a status write, reconciles use the written status until the cache shows a new `resourceVersion`.
-//! An API server response is reused for at most [`CLUSTER_RESPONSE_TTL`]. That is safe, because even a healthy watch
+//! An API server response is reused for at most [`API_RESPONSE_TTL`]. That is safe, because even a healthy watch
 //! cache can be that far out of date.
 
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::api::{DesiredStateVersion, EtcdCluster, EtcdClusterStatus};
 
-const CLUSTER_RESPONSE_TTL: Duration = Duration::from_secs(1);
+const API_RESPONSE_TTL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct StatusMemory {
@@ -20,7 +20,7 @@ pub(super) struct StatusMemory {
     written_at: Option<Instant>,
     /// Whether the status in `written` was written by a task other than the running reconcile.
     is_concurrent: bool,
-    response: Option<RecentClusterResponse>,
+    response: Option<RecentApiResponse>,
 }
 
 struct WrittenStatus {
@@ -29,7 +29,7 @@ struct WrittenStatus {
     status: EtcdClusterStatus,
 }
 
-struct RecentClusterResponse {
+struct RecentApiResponse {
     spec: DesiredStateVersion,
     version: Option<String>,
     status: EtcdClusterStatus,
@@ -38,7 +38,7 @@ struct RecentClusterResponse {
 
 impl StatusMemory {
     pub(super) fn prune_expired(&mut self) {
-        self.response.take_if(|response| response.at.elapsed() >= CLUSTER_RESPONSE_TTL);
+        self.response.take_if(|response| response.at.elapsed() >= API_RESPONSE_TTL);
     }
 }
 
@@ -89,7 +89,7 @@ impl ReconcileMemory {
 
     /// Records an EtcdCluster that the API server just returned.
     pub fn record_live_cluster(&self, cluster: &EtcdCluster) {
-        let response = RecentClusterResponse {
+        let response = RecentApiResponse {
             spec: DesiredStateVersion::from_cluster(cluster),
             version: cluster.resource_version(),
             status: cluster.status.clone().unwrap_or_default(),
@@ -99,23 +99,23 @@ impl ReconcileMemory {
     }
 
     /// Returns the status of the EtcdCluster as the API server last returned it. Returns `None` if there has been no
-    /// such response within `CLUSTER_RESPONSE_TTL`.
+    /// such response within `API_RESPONSE_TTL`.
     #[must_use]
     pub fn recent_live_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
-        self.read_recent_cluster_response(cluster, |response| response.status.clone())
+        self.read_recent_api_response(cluster, |response| response.status.clone())
     }
 
-    /// Returns the `resourceVersion` from the last API server response, unless that is older than `CLUSTER_RESPONSE_TTL`.
+    /// Returns the `resourceVersion` from the last API server response, unless that is older than `API_RESPONSE_TTL`.
     #[must_use]
     pub fn recent_resource_version(&self, cluster: &EtcdCluster) -> Option<String> {
-        self.read_recent_cluster_response(cluster, |response| response.version.clone())?
+        self.read_recent_api_response(cluster, |response| response.version.clone())?
     }
 
     /// Whether a recent API server response confirms that the spec of the cached `cluster` is still current.
     #[must_use]
     pub fn is_cached_spec_current(&self, cluster: &EtcdCluster) -> bool {
         let spec = DesiredStateVersion::from_cluster(cluster);
-        self.read_recent_cluster_response(cluster, |it| it.spec == spec) == Some(true)
+        self.read_recent_api_response(cluster, |it| it.spec == spec) == Some(true)
     }
 
     /// Whether the `cached` EtcdCluster has the same spec and operator shard as `live`, which the API server just
@@ -126,10 +126,10 @@ impl ReconcileMemory {
         version(live) == version(cached) && live.shard_lease() == cached.shard_lease()
     }
 
-    fn read_recent_cluster_response<T>(
+    fn read_recent_api_response<T>(
         &self,
         cluster: &EtcdCluster,
-        read: impl FnOnce(&RecentClusterResponse) -> T,
+        read: impl FnOnce(&RecentApiResponse) -> T,
     ) -> Option<T> {
         self.with_cluster_memory(cluster, |state| {
             let response = state.status.response.as_ref()?;
@@ -162,7 +162,7 @@ mod tests {
         let mut another = demo.clone();
         another.metadata.uid = Some("another".to_owned());
         assert!(!memory.is_cached_spec_current(&another));
-        tokio::time::advance(CLUSTER_RESPONSE_TTL).await;
+        tokio::time::advance(API_RESPONSE_TTL).await;
         assert!(!memory.is_cached_spec_current(&demo));
     }
 }

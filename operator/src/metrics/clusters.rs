@@ -21,7 +21,7 @@ use crate::{
     cluster::identity::ClusterKey,
     memory::cluster_key,
     observe::Observed,
-    plan::{Gate, Plan, quorum_size},
+    plan::{Plan, QuorumGate, quorum_size},
     validate::Desired,
 };
 
@@ -188,7 +188,7 @@ fn quorum_margin(
 ) -> Option<i64> {
     let (healthy, voters) = match observed.membership.members() {
         Some(members) => {
-            let gate = Gate::new(observed, members);
+            let gate = QuorumGate::new(observed, members);
             (gate.healthy_count(), gate.voter_count())
         }
         None if observed.membership.is_quorum_confirmed() => {

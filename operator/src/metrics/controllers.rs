@@ -49,7 +49,7 @@ pub(crate) struct CacheSyncState {
 }
 
 impl CacheSyncState {
-    pub(crate) fn set_pending(&self, is_pending: bool) {
+    pub(crate) fn set_sync_pending(&self, is_pending: bool) {
         self.is_pending.store(is_pending, Ordering::Relaxed);
     }
 }
@@ -62,15 +62,18 @@ pub(super) struct ControllerCollector {
 
 impl ControllerCollector {
     pub(super) fn register_work_queue(&self) -> Arc<QueueGauges> {
-        register(&self.queues, QueueGauges::default())
+        register_weak_handle(&self.queues, QueueGauges::default())
     }
 
     pub(super) fn register_watch_cache(&self, resource: String) -> Arc<CacheSyncState> {
-        register(&self.caches, CacheSyncState { resource, is_pending: AtomicBool::new(true) })
+        register_weak_handle(
+            &self.caches,
+            CacheSyncState { resource, is_pending: AtomicBool::new(true) },
+        )
     }
 
     pub(super) fn unsynced_caches(&self) -> BTreeSet<String> {
-        let caches = live_handles(&self.caches).into_iter();
+        let caches = upgrade_weak_handles(&self.caches).into_iter();
         let pending = caches.filter(|it| it.is_pending.load(Ordering::Relaxed));
         pending.map(|it| it.resource.clone()).collect()
     }
@@ -78,7 +81,7 @@ impl ControllerCollector {
 
 impl Collector for ControllerCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let queues = live_handles(&self.queues);
+        let queues = upgrade_weak_handles(&self.queues);
         let backlogs: Vec<_> = queues.iter().map(|it| *lock(&it.backlog)).collect();
         let unmanaged: usize = queues.iter().map(|it| lock(&it.unmanaged).len()).sum();
         let depth: usize = backlogs.iter().map(|(depth, _)| depth).sum();
@@ -113,14 +116,14 @@ impl Collector for ControllerCollector {
     }
 }
 
-fn register<T>(handles: &Mutex<Vec<Weak<T>>>, value: T) -> Arc<T> {
+fn register_weak_handle<T>(handles: &Mutex<Vec<Weak<T>>>, value: T) -> Arc<T> {
     let (value, mut handles) = (Arc::new(value), lock(handles));
     handles.retain(|it| it.strong_count() > 0);
     handles.push(Arc::downgrade(&value));
     value
 }
 
-fn live_handles<T>(handles: &Mutex<Vec<Weak<T>>>) -> Vec<Arc<T>> {
+fn upgrade_weak_handles<T>(handles: &Mutex<Vec<Weak<T>>>) -> Vec<Arc<T>> {
     lock(handles).iter().filter_map(Weak::upgrade).collect()
 }
 

@@ -105,7 +105,7 @@ impl ObjectCaches {
         identity: &ClusterIdentity,
         cluster: &EtcdCluster,
     ) -> ClusterObjects {
-        self.indexed_cluster_objects(
+        self.cluster_objects_using_pvc_index(
             &ClusterIndexes::from_current_objects(self).claims,
             identity,
             cluster,
@@ -113,7 +113,7 @@ impl ObjectCaches {
     }
 
     /// Like [`Self::cluster_objects`], but uses an existing index of the PVCs.
-    pub(crate) fn indexed_cluster_objects(
+    pub(crate) fn cluster_objects_using_pvc_index(
         &self,
         claims: &ClaimIndex,
         identity: &ClusterIdentity,
@@ -199,24 +199,28 @@ impl ObjectCaches {
         deleted_cluster_uid: Option<&String>,
     ) -> LiveObjects {
         let namespace = identity.namespace.as_str();
-        let stateful_set = get_cached_clone(&self.stateful_sets, &identity.name, namespace);
+        let stateful_set = clone_cached_object(&self.stateful_sets, &identity.name, namespace);
         let volumes =
             Self::claim_template_name(claims, identity, stateful_set.as_ref(), deleted_cluster_uid);
         let named = ClusterIdentity { volumes: volumes.clone(), ..identity.clone() };
         let claims = (0..=crate::api::MAX_CLUSTER_SIZE).filter_map(|o| {
-            Some((o, get_cached_clone(&self.claims, &named.pvc_name(o), namespace)?))
+            Some((o, clone_cached_object(&self.claims, &named.pvc_name(o), namespace)?))
         });
         let (claims, left) =
             claims.partition(|(_, claim)| !belongs_to_other_cluster(claim, identity));
         let names = [identity.peer_service_name(), identity.client_service_name()];
         let services = names.into_iter().filter_map(|name| {
-            Some((name.clone(), get_cached_clone(&self.services, &name, namespace)?))
+            Some((name.clone(), clone_cached_object(&self.services, &name, namespace)?))
         });
         LiveObjects {
-            config_map: get_cached_clone(&self.config_maps, &identity.config_map_name(), namespace),
+            config_map: clone_cached_object(
+                &self.config_maps,
+                &identity.config_map_name(),
+                namespace,
+            ),
             stateful_set,
             services: services.collect(),
-            budget: get_cached_clone(&self.budgets, &identity.name, namespace),
+            budget: clone_cached_object(&self.budgets, &identity.name, namespace),
             policy: self.network_policy(identity),
             claims,
             left,
@@ -249,21 +253,21 @@ impl ObjectCaches {
     /// Returns the NetworkPolicy: `None` until the cache has synced, `Some(None)` if the cluster has no policy.
     fn network_policy(&self, identity: &ClusterIdentity) -> Option<Option<NetworkPolicy>> {
         self.policies.wait_until_ready().now_or_never()?.ok()?;
-        Some(get_cached_clone(&self.policies, &identity.name, &identity.namespace))
+        Some(clone_cached_object(&self.policies, &identity.name, &identity.namespace))
     }
 
     /// Returns the cluster's EtcdUsers, sorted by name. `None` until the cache has synced.
     #[must_use]
     pub fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
-        ClusterIndexes::from_current_objects(self).etcd_users(identity)
+        ClusterIndexes::from_current_objects(self).users_within_limit(identity)
     }
 
     pub(crate) fn has_config_map(&self, name: &str, namespace: &str) -> bool {
         self.config_maps.get(&ObjectRef::new(name).within(namespace)).is_some()
     }
 
-    pub(crate) fn template_ca_config_map_name(&self, identity: &ClusterIdentity) -> Option<String> {
-        let set = get_cached_clone(&self.stateful_sets, &identity.name, &identity.namespace)?;
+    pub(crate) fn pod_template_ca_bundle_name(&self, identity: &ClusterIdentity) -> Option<String> {
+        let set = clone_cached_object(&self.stateful_sets, &identity.name, &identity.namespace)?;
         let annotations = set.spec?.template.metadata?.annotations?;
         annotations.get(tls::CA_BUNDLE_ANNOTATION).cloned()
     }
@@ -296,7 +300,11 @@ pub(crate) async fn fetch_uncached_objects<'a>(
     }))
 }
 
-fn get_cached_clone<K>(store: &Store<CompressedObject<K>>, name: &str, namespace: &str) -> Option<K>
+fn clone_cached_object<K>(
+    store: &Store<CompressedObject<K>>,
+    name: &str,
+    namespace: &str,
+) -> Option<K>
 where
     K: NamespacedResource + Send + Sync + 'static,
 {

@@ -21,7 +21,7 @@ use crate::{
     cluster::{desired::Desired, identity::CLIENT_PORT},
     error::error_chain_to_string,
     etcd::{EtcdCallError, LOGIN_TIMEOUT, LoginOutcome, MemberClient},
-    tls::{Certificates, ExternalAccess, TlsClient},
+    tls::{Certificates, ExternalMemberAccess, TlsClient},
 };
 
 /// How long a password login is reused. A token expires, and a change to etcd's users can invalidate it earlier.
@@ -51,7 +51,7 @@ pub struct ConnectionPool {
     may_be_plain: bool,
     /// The DNS suffix (`NAMESPACE.svc.DOMAIN`) for resolving short host names as the cluster's pods would.
     search_domain: Option<String>,
-    external: ExternalAccess,
+    external: ExternalMemberAccess,
 }
 
 struct PooledConnection {
@@ -74,7 +74,7 @@ impl ConnectionPool {
     }
 
     /// Returns a handle to the same pool with the credentials of `cluster`.
-    pub(crate) fn for_cluster(
+    pub(crate) fn with_cluster_credentials(
         &self,
         cluster: &EtcdCluster,
         desired: &Desired,
@@ -87,12 +87,12 @@ impl ConnectionPool {
         Self { external: certificates.external.clone(), ..pool }
     }
 
-    pub(super) fn external_access(&self) -> &ExternalAccess {
+    pub(super) fn external_member_credentials(&self) -> &ExternalMemberAccess {
         &self.external
     }
 
     /// Returns the timeout for a status request to an external member, including time to log in if there is a password.
-    pub(super) fn external_status_timeout(&self) -> Duration {
+    pub(super) fn external_member_status_timeout(&self) -> Duration {
         if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
@@ -114,7 +114,7 @@ impl ConnectionPool {
     }
 
     /// Returns the names to try for `host`, in order. A short name is tried in the cluster's namespace, then as given.
-    pub(super) fn host_candidates(&self, host: &str) -> Vec<String> {
+    pub(super) fn host_names_to_try(&self, host: &str) -> Vec<String> {
         let is_short = host.parse::<IpAddr>().is_err() && host.matches('.').count() < 2;
         let search_domain = self.search_domain.as_ref().filter(|_| is_short && host != "localhost");
         let full = search_domain.map(|domain| format!("{host}.{domain}"));
@@ -123,7 +123,7 @@ impl ConnectionPool {
 
     /// Returns the pool key for a URL. The key includes the namespace, on which the meaning of a short host name
     /// depends. It also includes the credentials, because a connection stays authenticated as the user that opened it.
-    fn url_key(&self, url: &str) -> String {
+    fn pool_key_for_url(&self, url: &str) -> String {
         let own = self.tls.as_ref().map(TlsClient::server_name).unwrap_or_default();
         let domain = self.search_domain.as_deref().unwrap_or_default();
         [domain, &own, &self.external.fingerprint, url].join(" ")
@@ -190,7 +190,7 @@ impl ConnectionPool {
         dial: &dyn Dial,
         url: &str,
     ) -> Result<(MemberClient, LoginOutcome), String> {
-        let (key, now) = (self.url_key(url), Instant::now());
+        let (key, now) = (self.pool_key_for_url(url), Instant::now());
         let pooled = self.lock().get_mut(&key).map(|open| {
             open.used = now;
             (open.client.clone(), open.login_due)
@@ -219,16 +219,21 @@ impl ConnectionPool {
 
     /// Logs in to the member at `url`, and returns whether its auth token is a JWT rather than a simple token. Returns
     /// `None` if there is no password, or no open connection on which the password may be sent.
-    pub(super) async fn issues_jwt(&self, url: &str) -> Result<Option<bool>, EtcdCallError> {
-        let (Some(client), Some(login)) = (self.client_for_login(url), &self.external.login) else {
+    pub(super) async fn member_issues_jwt_tokens(
+        &self,
+        url: &str,
+    ) -> Result<Option<bool>, EtcdCallError> {
+        let (Some(client), Some(login)) =
+            (self.pooled_client_if_login_allowed(url), &self.external.login)
+        else {
             return Ok(None);
         };
-        client.issues_jwt(&login.username, &login.password).await.map(Some)
+        client.is_login_token_jwt(&login.username, &login.password).await.map(Some)
     }
 
-    fn client_for_login(&self, url: &str) -> Option<MemberClient> {
+    fn pooled_client_if_login_allowed(&self, url: &str) -> Option<MemberClient> {
         let connections = self.lock();
-        let open = connections.get(&self.url_key(url))?;
+        let open = connections.get(&self.pool_key_for_url(url))?;
         open.login_due.is_some().then(|| open.client.clone())
     }
 
@@ -242,7 +247,7 @@ impl ConnectionPool {
             vec![(None, self.external.tls.is_none())]
         };
         let mut first_error = None;
-        for name in self.host_candidates(&host) {
+        for name in self.host_names_to_try(&host) {
             for (tls, may_log_in) in &attempts {
                 let dialled = match tls {
                     Some(tls) => dial.dial_tls(&name, port, tls).await,
@@ -330,7 +335,7 @@ impl ConnectionPool {
     }
 
     pub(super) fn evict_url_connection(&self, url: &str) {
-        self.lock().remove(&self.url_key(url));
+        self.lock().remove(&self.pool_key_for_url(url));
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, PooledConnection>> {

@@ -73,7 +73,7 @@ async fn read_keyspace_hash(member: &MemberClient) -> Option<KeyspaceHash> {
     // Revision 0 means the current one. If asked for exactly the compact revision, etcd would use the previous
     // compaction.
     let now = 0;
-    let KvHash { compact_revision, hash, .. } = member.hash(now).await.ok()?;
+    let KvHash { compact_revision, hash, .. } = member.hash_kv_at_revision(now).await.ok()?;
     let is_same = member.linearizable_revision().await.ok()? == revision;
     is_same.then_some(KeyspaceHash { revision, compact_revision, hash })
 }

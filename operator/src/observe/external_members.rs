@@ -13,7 +13,7 @@ use super::{
     ConnectionPool, JoinTargetAccess, Observed,
     connections::parse_endpoint,
     parse_member_id,
-    status_request::{MIN_UNHEALTHY_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
     api::{EtcdCluster, MemberStatus},
@@ -84,13 +84,13 @@ pub struct JoinTargetMember {
 }
 
 /// If the value of the `remove-members` annotation ends with this, external members are removed without a backup.
-pub(crate) const WITHOUT_BACKUP_SUFFIX: &str = "/anyway";
+pub(crate) const SKIP_BACKUP_ANNOTATION_SUFFIX: &str = "/anyway";
 
 /// Parses the member IDs in the `remove-members` annotation. Empty if the annotation is for another cluster.
 pub(crate) fn approved_removals(cluster: &EtcdCluster) -> BTreeSet<u64> {
     let value = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
     let uid = cluster.uid().unwrap_or_default();
-    let value = value.map(|it| it.trim().trim_end_matches(WITHOUT_BACKUP_SUFFIX));
+    let value = value.map(|it| it.trim().trim_end_matches(SKIP_BACKUP_ANNOTATION_SUFFIX));
     let value = value.and_then(|value| value.split_once('/'));
     let ids = value.filter(|(own, _)| uid.split('-').next() == Some(own.trim()));
     let ids = ids.into_iter().flat_map(|(_, ids)| ids.split(|it: char| !it.is_ascii_hexdigit()));
@@ -118,7 +118,8 @@ impl ExternalMembers {
         let urls = members.flat_map(|it| &it.endpoints).chain(found).filter(|_| !has_left);
         let approval = cluster.annotations().get(REMOVE_MEMBERS_ANNOTATION);
         Self {
-            skips_backup: approval.is_some_and(|it| it.trim().ends_with(WITHOUT_BACKUP_SUFFIX)),
+            skips_backup: approval
+                .is_some_and(|it| it.trim().ends_with(SKIP_BACKUP_ANNOTATION_SUFFIX)),
             urls: urls.cloned().collect(),
             dismissed: approved_removals(cluster),
             host,
@@ -139,7 +140,7 @@ impl ExternalMembers {
 
 /// Whether the API server seems to have pruned `status.guest` because the installed CRD is too old to have that field.
 /// The field records that this cluster joined an external one.
-pub(super) fn has_old_crd_dropped_guest_flag(
+pub(super) fn was_joined_status_field_pruned(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> bool {
@@ -165,12 +166,12 @@ pub(super) async fn fetch_external_statuses(
     let mut answers: BTreeMap<_, _> =
         urls.iter().map(|url| (url.clone(), Err(StatusError::Timeout))).collect();
     let mut found = BTreeSet::new();
-    let mut deadline = Instant::now() + connections.external_status_timeout();
+    let mut deadline = Instant::now() + connections.external_member_status_timeout();
     while let Ok(Some((url, answer))) = timeout_at(deadline, asked.next()).await {
         found.extend(answer.as_ref().ok().map(|it: &MemberStatusResponse| it.member_id));
         answers.insert(url, answer);
         if found.len() >= member_count {
-            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_STATUS_TIMEOUT);
+            deadline = deadline.min(Instant::now() + MIN_UNHEALTHY_MEMBER_TIMEOUT);
         }
     }
     answers
@@ -187,9 +188,12 @@ async fn fetch_status(
         if login == LoginOutcome::Rejected {
             return Err(StatusError::LoginRejected);
         }
-        client.fetch_member_report().await.map_err(|it| StatusError::from_call_and_login(it, login))
+        client
+            .fetch_member_status()
+            .await
+            .map_err(|it| StatusError::from_error_after_login(it, login))
     };
-    let answer = timeout(connections.external_status_timeout(), asked).await;
+    let answer = timeout(connections.external_member_status_timeout(), asked).await;
     let answer = answer.unwrap_or(Err(StatusError::Timeout));
     if answer.is_err() {
         connections.evict_url_connection(url);
@@ -206,7 +210,7 @@ pub(super) async fn observe_join_target(
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetCluster, String> {
-    if let Some(why) = &connections.external_access().problem {
+    if let Some(why) = &connections.external_member_credentials().problem {
         return Err(why.clone());
     }
     let endpoints: BTreeSet<String> = endpoints.iter().cloned().collect();
@@ -279,9 +283,9 @@ async fn fetch_member_details(
             client
                 .status()
                 .await
-                .map_err(|it| StatusError::from_call_and_login(it, login).to_string())
+                .map_err(|it| StatusError::from_error_after_login(it, login).to_string())
         };
-        let answer = timeout(connections.external_status_timeout(), asked).await;
+        let answer = timeout(connections.external_member_status_timeout(), asked).await;
         if !matches!(answer, Ok(Ok(_))) {
             connections.evict_url_connection(url);
         }
@@ -325,7 +329,7 @@ async fn fetch_metrics_at(
             .collect(),
         false => vec![None],
     };
-    for host in connections.host_candidates(&host) {
+    for host in connections.host_names_to_try(&host) {
         for tls in &clients {
             let page = match tls {
                 Some(tls) => {
@@ -349,7 +353,7 @@ async fn fetch_metrics_at(
 /// - Learners, because etcd would promote a disconnected learner and count it towards quorum.
 /// - Unresponsive voters that this operator does not run, because etcd rejects new members while a voter is
 ///   disconnected.
-pub(super) async fn unreachable_from_leader(
+pub(super) async fn find_members_disconnected_from_leader(
     identity: &ClusterIdentity,
     observed: &Observed,
     dial: &dyn Dial,
@@ -418,7 +422,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            has_old_crd_dropped_guest_flag(&identity, &observed)
+            was_joined_status_field_pruned(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

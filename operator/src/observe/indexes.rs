@@ -33,14 +33,17 @@ impl ClusterIndexes {
     /// Builds the indexes once from the current content of `caches`. They do not follow later changes.
     pub(crate) fn from_current_objects(caches: &ObjectCaches) -> Self {
         Self {
-            claims: IndexedStore::from_current_objects(&caches.claims, cluster_of_claim),
-            users: IndexedStore::from_current_objects(&caches.users, cluster_of_user),
+            claims: IndexedStore::from_current_objects(&caches.claims, cluster_name_of_pvc),
+            users: IndexedStore::from_current_objects(&caches.users, cluster_name_of_user),
         }
     }
 
     /// Returns the cluster's EtcdUsers, except those rejected for exceeding [`MAX_USERS_PER_CLUSTER`]. `None` until the
     /// cache has synced.
-    pub(crate) fn etcd_users(&self, identity: &ClusterIdentity) -> Option<Vec<Arc<EtcdUser>>> {
+    pub(crate) fn users_within_limit(
+        &self,
+        identity: &ClusterIdentity,
+    ) -> Option<Vec<Arc<EtcdUser>>> {
         self.cluster_users(&identity.namespace, &identity.name).map(|users| users.accepted)
     }
 
@@ -72,14 +75,14 @@ fn apply_user_limit(mut users: Vec<Arc<EtcdUser>>, cluster: &str) -> ClusterUser
 }
 
 /// Returns the cluster name in a PVC name of the form `data-UID-CLUSTER-ORDINAL`, or an empty string.
-pub(crate) fn cluster_of_claim(claim: &CompressedObject<PersistentVolumeClaim>) -> String {
+pub(crate) fn cluster_name_of_pvc(claim: &CompressedObject<PersistentVolumeClaim>) -> String {
     let name = Lookup::name(claim).unwrap_or_default();
     let member = name.strip_prefix("data-").and_then(|it| it.split_once('-'));
     let cluster = member.and_then(|(_, member)| member.rsplit_once('-'));
     cluster.map(|(cluster, _)| cluster.to_owned()).unwrap_or_default()
 }
 
-pub(crate) fn cluster_of_user(user: &EtcdUser) -> String {
+pub(crate) fn cluster_name_of_user(user: &EtcdUser) -> String {
     user.spec.cluster_ref.name.clone()
 }
 

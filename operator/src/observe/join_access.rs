@@ -17,7 +17,7 @@ use crate::{
     backend::{Dial, http_get::HttpGetError},
     error::error_chain_to_string,
     etcd::{EtcdCallError, LoginOutcome, MANAGED_ROLE_PREFIX, Member, SHARED_CLIENT_USER_NAME},
-    k8s::lookup::is_possible_name,
+    k8s::lookup::is_url_safe_object_name,
     tls::TlsClient,
 };
 
@@ -51,29 +51,30 @@ pub enum PeerTlsProblem {
 ///
 /// # Errors
 /// Returns a message for the user if no member says whether the credentials have the `root` role.
-pub(super) async fn check_access(
+pub(super) async fn check_join_target_access(
     target: &JoinTargetCluster,
     endpoints: &[String],
     dial: &dyn Dial,
     connections: &ConnectionPool,
 ) -> Result<JoinTargetAccess, String> {
-    let external = connections.external_access();
+    let external = connections.external_member_credentials();
     let mut access =
         JoinTargetAccess { has_peer_ca_key: external.has_peer_signer, ..Default::default() };
     if target.authenticates
         && let Some((url, roles)) = list_roles_as_root(endpoints, dial, connections).await?
     {
         let users = roles.iter().filter_map(|it| it.strip_prefix(MANAGED_ROLE_PREFIX));
-        let users = users.filter(|it| *it != SHARED_CLIENT_USER_NAME && is_possible_name(it));
+        let users =
+            users.filter(|it| *it != SHARED_CLIENT_USER_NAME && is_url_safe_object_name(it));
         access.managed_users = users.take(MAX_USERS_PER_CLUSTER).map(str::to_owned).collect();
         access.is_root = true;
-        access.issues_jwt = connections.issues_jwt(&url).await.map_err(|failed| {
+        access.issues_jwt = connections.member_issues_jwt_tokens(&url).await.map_err(|failed| {
             format!("{url}: the login failed: {}", error_chain_to_string(&failed))
         })?;
     }
     if let Some(tls) = &external.peer_tls {
         let probe =
-            async |it: &Member| Some((it.id, probe_peer(it, tls, dial, connections).await?));
+            async |it: &Member| Some((it.id, probe_peer_tls(it, tls, dial, connections).await?));
         let problems = join_all(target.members.iter().map(probe)).await;
         access.peer_problems = problems.into_iter().flatten().collect();
     }
@@ -106,7 +107,7 @@ async fn list_roles_as_root(
 }
 
 /// Requests `/version` at a member's TLS peer URL, as a new member does when it starts. `None` if that succeeds.
-async fn probe_peer(
+async fn probe_peer_tls(
     member: &Member,
     tls: &TlsClient,
     dial: &dyn Dial,
@@ -119,7 +120,7 @@ async fn probe_peer(
         Err(failed) => return Some(PeerTlsProblem::Untrusted(failed.to_string())),
     };
     let mut problem = None;
-    for name in connections.host_candidates(&host) {
+    for name in connections.host_names_to_try(&host) {
         let answer = timeout(STATUS_TIMEOUT, dial.page_over_tls(&name, port, "/version", &tls));
         match answer.await.unwrap_or(Err(HttpGetError::Silent)) {
             Ok(_) => return None,
@@ -150,7 +151,7 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
 
 /// Checks whether etcd authentication is still enabled after a join. If not, sets `observed.status.join.authentication`
 /// to `false`.
-pub(super) async fn forget_disabled_authentication(
+pub(super) async fn clear_auth_status_if_disabled(
     observed: &mut Observed,
     dial: &dyn Dial,
     connections: &ConnectionPool,

@@ -23,7 +23,7 @@ use crate::{
         identity::{ALLOW_JOIN_ANNOTATION, ClusterIdentity, ClusterKey},
     },
     etcd::Member,
-    k8s::lookup::is_possible_name,
+    k8s::lookup::is_url_safe_object_name,
 };
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,7 +60,7 @@ enum JoinDenied {
 }
 
 /// Observes the members like [`observe_etcd_members`], and blocks a join that is not permitted.
-pub(crate) async fn observe_permitted_members(
+pub(crate) async fn observe_members_and_authorize_join(
     backend: &Backend,
     policy: &TenantPolicy,
     desired: &Desired,
@@ -83,7 +83,7 @@ pub(crate) async fn observe_permitted_members(
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
     let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
     if is_tls_edit_held && observed.status.join.authentication {
-        join_access::forget_disabled_authentication(&mut observed, dial, connections).await;
+        join_access::clear_auth_status_if_disabled(&mut observed, dial, connections).await;
     }
     if let Some(host) = &mut observed.others.host {
         if let Ok(target) = &host.found
@@ -92,7 +92,9 @@ pub(crate) async fn observe_permitted_members(
             host.found = Err(why.to_string());
         }
         if let Ok(target) = &mut host.found {
-            match join_access::check_access(target, &host.endpoints, dial, connections).await {
+            match join_access::check_join_target_access(target, &host.endpoints, dial, connections)
+                .await
+            {
                 Ok(access) => target.access = access,
                 Err(why) => host.found = Err(why),
             }
@@ -131,7 +133,7 @@ impl JoinPermissionChecker<'_> {
             let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());
             return Err(JoinDenied::EndpointNotAllowed { endpoint, namespace });
         }
-        let access = connections.external_access();
+        let access = connections.external_member_credentials();
         if access.login.is_none() && access.tls.is_none() {
             return Ok(());
         }
@@ -167,7 +169,7 @@ impl JoinPermissionChecker<'_> {
                 Ok(Some(cluster)) => self.check_consent(&cluster)?,
                 Ok(None) => {}
                 Err(kube::Error::Api(answer)) if answer.code == 403 => {
-                    if !self.is_host_listed(host) {
+                    if !self.is_host_in_allowlist(host) {
                         return Err(JoinDenied::Forbidden);
                     }
                 }
@@ -197,14 +199,14 @@ impl JoinPermissionChecker<'_> {
     fn is_url_allowed(&self, url: &str) -> bool {
         let is_allowed = |host: String| {
             self.strip_cluster_domain(&host).ends_with(&format!(".{}.svc", self.identity.namespace))
-                || self.is_host_listed(&host)
+                || self.is_host_in_allowlist(&host)
         };
-        !self.policy.limits_join_targets() || host_of(url).is_some_and(is_allowed)
+        !self.policy.is_join_allowlist_enforced() || host_of(url).is_some_and(is_allowed)
     }
 
-    fn is_host_listed(&self, host: &str) -> bool {
-        self.policy.is_join_target_listed(host)
-            || self.policy.is_join_target_listed(self.strip_cluster_domain(host))
+    fn is_host_in_allowlist(&self, host: &str) -> bool {
+        self.policy.is_host_in_join_allowlist(host)
+            || self.policy.is_host_in_join_allowlist(self.strip_cluster_domain(host))
     }
 
     fn strip_cluster_domain<'a>(&self, host: &'a str) -> &'a str {
@@ -223,7 +225,7 @@ fn owner_of_member_host(host: &str) -> Option<ClusterKey> {
     let labels: Vec<&str> = host.split('.').collect();
     let [pod, name, namespace, "svc", ..] = labels[..] else { return None };
     pod.strip_prefix(name)?.strip_prefix('-')?.parse::<u32>().ok()?;
-    let is_valid = is_possible_name(name) && is_possible_name(namespace);
+    let is_valid = is_url_safe_object_name(name) && is_url_safe_object_name(namespace);
     is_valid.then(|| (namespace.to_owned(), name.to_owned()))
 }
 
@@ -238,7 +240,8 @@ fn owners_of_service_host(host: &str) -> Vec<ClusterKey> {
         _ => return Vec::new(),
     };
     let names = [Some(service), service.strip_suffix("-client")].into_iter().flatten();
-    let names = names.filter(|name| is_possible_name(name) && is_possible_name(namespace));
+    let names =
+        names.filter(|name| is_url_safe_object_name(name) && is_url_safe_object_name(namespace));
     names.map(|name| (namespace.to_owned(), name.to_owned())).collect()
 }
 

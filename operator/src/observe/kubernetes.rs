@@ -96,7 +96,7 @@ impl KubernetesObserver<'_> {
             observed.strangers.extend(found.unwrap_or_default());
         }
         let is_admitted = observed.strangers.is_empty()
-            && self.can_create_missing_pods(live, observed, &missing, now).await;
+            && self.dry_run_missing_pod_creation(live, observed, &missing, now).await;
         if has_overdue_learner(observed, self.learner_timeout, now) {
             observed.receiving =
                 members_receiving_snapshot(observed, self.backend.etcd.as_ref()).await;
@@ -108,7 +108,7 @@ impl KubernetesObserver<'_> {
 
     /// Checks with a dry run whether the API server would accept the missing member pods. A rejection is recorded in
     /// `observed`. Only one pod is tried, because all pods share a template.
-    async fn can_create_missing_pods(
+    async fn dry_run_missing_pod_creation(
         &self,
         live: &LiveObjects,
         observed: &mut Observed,

@@ -11,10 +11,10 @@ use super::{
     ConnectionPool, JoinTarget, Membership, Observed, PodView,
     corruption::check_corruption,
     external_members, foreign_cluster, seeds,
-    status_request::{MIN_UNHEALTHY_STATUS_TIMEOUT, STATUS_TIMEOUT, StatusError},
+    status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
 };
 use crate::{
-    agent::protocol::SAVED_REVISION_METRIC,
+    agent::protocol::LAST_ARCHIVED_REVISION_METRIC,
     backend::{Dial, http_get::parse_metric},
     cluster::identity::{ClusterIdentity, METRICS_PORT},
     etcd::{DatabaseStatus, MemberStatusResponse},
@@ -29,16 +29,16 @@ pub async fn observe_etcd_members(
     connections: &ConnectionPool,
 ) -> Observed {
     if observed.status.cluster_id.is_none() {
-        seeds::probe_seeded_data_dirs(&mut observed.seeds, dial).await;
+        seeds::detect_initialized_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::has_old_crd_dropped_guest_flag(identity, &observed);
+    observed.status.guest |= external_members::was_joined_status_field_pruned(identity, &observed);
     let (urls, expected) =
         (&observed.others.urls, observed.recorded_external_members(identity).count());
     let (reports, answers) = futures::join!(
         fetch_all_statuses(identity, &observed, dial, connections),
         external_members::fetch_external_statuses(urls, expected, dial, connections),
     );
-    let locked = record_reports(&mut observed, reports);
+    let locked = store_status_responses(&mut observed, reports);
     let denied =
         answers.iter().filter(|(_, it)| it.as_ref().is_err_and(StatusError::is_login_failure));
     observed.others.locked = denied.map(|(url, _)| url.clone()).collect();
@@ -61,8 +61,13 @@ pub async fn observe_etcd_members(
     }
     foreign_cluster::discard_reports_of_exited_pods(&mut observed);
     observed.corruption = check_corruption(&observed, dial, connections).await;
-    let unreached =
-        external_members::unreachable_from_leader(identity, &observed, dial, connections).await;
+    let unreached = external_members::find_members_disconnected_from_leader(
+        identity,
+        &observed,
+        dial,
+        connections,
+    )
+    .await;
     observed.others.reach_is_unknown = unreached.is_none();
     observed.others.unreached = unreached.unwrap_or_default();
     if let Some(JoinTarget { endpoints, found }) = &mut observed.others.host {
@@ -89,7 +94,7 @@ pub async fn observe_etcd_members(
 }
 
 /// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.
-fn record_reports(
+fn store_status_responses(
     observed: &mut Observed,
     reports: BTreeMap<u32, Result<(MemberStatusResponse, DatabaseStatus), StatusError>>,
 ) -> Vec<u32> {
@@ -113,7 +118,7 @@ async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option
     let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
     let page = dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics");
     let page = timeout(STATUS_TIMEOUT, page).await.ok()?.ok()?;
-    let revision = parse_metric(&page, SAVED_REVISION_METRIC)?;
+    let revision = parse_metric(&page, LAST_ARCHIVED_REVISION_METRIC)?;
     i64::try_from(revision).ok().filter(|it| *it > 0)
 }
 
@@ -171,7 +176,7 @@ async fn fetch_all_statuses(
         let all_awaited =
             !silent.keys().any(|ordinal| was_member_healthy(identity, observed, *ordinal));
         if all_awaited && reports.values().any(Result::is_ok) {
-            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_STATUS_TIMEOUT);
+            let limit = (began.elapsed() * 10).max(MIN_UNHEALTHY_MEMBER_TIMEOUT);
             deadline = deadline.min(began + limit);
         }
     }

@@ -12,7 +12,7 @@ use crate::{
     cluster::identity::{CLUSTER_UID_LABEL, ClusterIdentity},
     resources::{
         member_annotation::MEMBER_ANNOTATION,
-        stateful_set::{ADOPTED_AT_ANNOTATION, RESTORING_ANNOTATION},
+        stateful_set::{ADOPTED_AT_ANNOTATION, RESTORE_IN_PROGRESS_ANNOTATION},
     },
 };
 
@@ -66,8 +66,8 @@ pub(super) fn is_left_by_deleted_cluster(
     identity: &ClusterIdentity,
 ) -> bool {
     let noted = claim.annotations();
-    let never_began =
-        noted.contains_key(RESTORING_ANNOTATION) && !noted.contains_key(MEMBER_ANNOTATION);
+    let never_began = noted.contains_key(RESTORE_IN_PROGRESS_ANNOTATION)
+        && !noted.contains_key(MEMBER_ANNOTATION);
     may_have_data(claim)
         && !never_began
         && claim.metadata.deletion_timestamp.is_none()

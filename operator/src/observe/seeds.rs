@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_STATUS_TIMEOUT, views};
+use super::{PodView, parse_member_id, status_request::MIN_UNHEALTHY_MEMBER_TIMEOUT, views};
 use crate::{
     api::MAX_CLUSTER_SIZE,
     backend::{
@@ -19,7 +19,7 @@ use crate::{
     etcd::exit_cause::ExitCause,
     resources::{
         pod::ETCD_CONTAINER,
-        seed_pod::{SEED_INPUTS_ANNOTATION, SEED_MEMBER_ANNOTATION, seed_pod_name},
+        seed_pod::{SEED_INPUTS_ANNOTATION, SEED_MEMBER_ID_ANNOTATION, seed_pod_name},
     },
 };
 
@@ -71,7 +71,7 @@ fn seed_view(pod: &Pod) -> SeedPodView {
     let failure = seed_pod_failure_message(pod).or_else(|| inputs.is_none().then(stripped));
     let exits = terminated_containers(pod);
     SeedPodView {
-        member: pod.annotations().get(SEED_MEMBER_ANNOTATION).and_then(|id| parse_member_id(id)),
+        member: pod.annotations().get(SEED_MEMBER_ID_ANNOTATION).and_then(|id| parse_member_id(id)),
         has_data: view.ready,
         pod: view,
         // etcd exits with an error when its pod is deleted.
@@ -86,7 +86,7 @@ fn seed_view(pod: &Pod) -> SeedPodView {
 ///
 /// The metrics show the data up to a second earlier than the readiness probe does. If they cannot be read, `has_data`
 /// is left unchanged.
-pub(super) async fn probe_seeded_data_dirs(
+pub(super) async fn detect_initialized_data_dirs(
     seeds: &mut BTreeMap<u32, SeedPodView>,
     dial: &dyn Dial,
 ) {
@@ -94,7 +94,7 @@ pub(super) async fn probe_seeded_data_dirs(
     join_all(running.map(async |seed| {
         let Some((ip, member)) = seed.pod.ip.as_deref().zip(seed.member) else { return };
         let page = dial.page(ip, METRICS_PORT, "/metrics");
-        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_STATUS_TIMEOUT, page).await {
+        if let Ok(Ok(metrics)) = timeout(MIN_UNHEALTHY_MEMBER_TIMEOUT, page).await {
             seed.has_data = has_saved_initial_membership(&metrics, member);
         }
     }))

@@ -14,7 +14,7 @@ pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// Such a member gets ten times the latency of the slowest healthy member, but at least this long. With the full
 /// timeout, a starting learner would delay every reconcile.
-pub(super) const MIN_UNHEALTHY_STATUS_TIMEOUT: Duration = Duration::from_millis(250);
+pub(super) const MIN_UNHEALTHY_MEMBER_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum StatusError {
@@ -39,7 +39,7 @@ pub(super) enum StatusError {
 impl StatusError {
     /// Converts the error of a status request, given the outcome of the preceding login. After a login timeout, "login
     /// required" is only a symptom, so it becomes `LoginTimedOut`.
-    pub(super) fn from_call_and_login(error: EtcdCallError, login: LoginOutcome) -> Self {
+    pub(super) fn from_error_after_login(error: EtcdCallError, login: LoginOutcome) -> Self {
         match (error, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,
             (error, _) => error.into(),
@@ -67,13 +67,13 @@ mod tests {
 
     #[test]
     fn a_denial_after_a_slow_login_is_a_timeout_of_a_live_member() {
-        let denied = |login| StatusError::from_call_and_login(EtcdCallError::WantsLogin, login);
+        let denied = |login| StatusError::from_error_after_login(EtcdCallError::WantsLogin, login);
         assert_eq!(denied(LoginOutcome::Admitted), StatusError::LoginRequired);
         assert_eq!(denied(LoginOutcome::TimedOut), StatusError::LoginTimedOut);
         assert!(denied(LoginOutcome::TimedOut).is_login_failure());
         let silent = EtcdCallError::Undecided(STATUS_TIMEOUT);
         assert!(
-            !StatusError::from_call_and_login(silent, LoginOutcome::TimedOut).is_login_failure()
+            !StatusError::from_error_after_login(silent, LoginOutcome::TimedOut).is_login_failure()
         );
     }
 }

@@ -199,7 +199,7 @@ pub(crate) async fn find_unowned_pods_named(
         let pod = pods.get_opt(&name).await?;
         let ours = |pod: &Pod| pod.labels().get(CLUSTER_UID_LABEL) == Some(&identity.uid);
         let foreign = pod.filter(|pod| !ours(pod));
-        found.extend(foreign.and_then(|pod| describe_if_unowned(identity, &pod, &name)));
+        found.extend(foreign.and_then(|pod| to_unowned_object(identity, &pod, &name)));
     }
     Ok(found)
 }
@@ -217,18 +217,18 @@ impl OwnershipChecker<'_> {
         name: &str,
     ) -> Result<Option<UnownedObject>, kube::Error> {
         if let Some(cached) = cached {
-            return Ok(describe_if_unowned(self.identity, cached, name));
+            return Ok(to_unowned_object(self.identity, cached, name));
         }
         if (self.is_ours)(&format!("{} {name}", K::kind(&()))) {
             return Ok(None);
         }
         let api: Api<K> = Api::namespaced(self.kube.clone(), &self.identity.namespace);
         let found = api.get_opt(name).await?;
-        Ok(found.and_then(|found| describe_if_unowned(self.identity, &found, name)))
+        Ok(found.and_then(|found| to_unowned_object(self.identity, &found, name)))
     }
 }
 
-fn describe_if_unowned<K: Resource<DynamicType = ()>>(
+fn to_unowned_object<K: Resource<DynamicType = ()>>(
     identity: &ClusterIdentity,
     object: &K,
     name: &str,
@@ -299,7 +299,7 @@ mod tests {
             });
             let set = json!({"metadata": {"name": "demo", "ownerReferences": [owner]}});
             let set: StatefulSet = serde_json::from_value(set).expect("a StatefulSet");
-            describe_if_unowned(&identity, &set, "demo")
+            to_unowned_object(&identity, &set, "demo")
         };
         assert_eq!(owned("etcd.etcd.io/v1alpha1"), None);
         assert_eq!(owned("etcd.etcd.io/v1"), None, "of a later release");

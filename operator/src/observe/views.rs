@@ -27,14 +27,15 @@ use crate::{
     resources::{
         member_annotation::MEMBER_ANNOTATION,
         pod::{
-            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, RESYNC_ANNOTATION, SERVING_LABEL,
+            CONFIG_REFRESH_ANNOTATION, ETCD_CONTAINER, KUBELET_RESYNC_ANNOTATION, SERVING_LABEL,
             TEMPLATE_HASH_ANNOTATION,
         },
         rendering,
         seed_pod::{INITIAL_SIZE_LIMIT_ANNOTATION, INITIAL_SPEC_ANNOTATION},
         stateful_set::{
-            BACKED_UP_DIR_ANNOTATION, CREATED_FOR_ANNOTATION, DATA_RETENTION_ANNOTATION,
-            REPLACES_CLUSTER_ANNOTATION, RESTORED_ANNOTATION, RETAINED_OBJECT_PVC,
+            BACKED_UP_DATA_DIR_ANNOTATION, DATA_RETENTION_ANNOTATION,
+            REPLACED_CLUSTER_ID_ANNOTATION, REQUESTED_STORAGE_ANNOTATION,
+            RESTORED_BACKUP_NAME_ANNOTATION, RETAIN_PVC_ANNOTATION_VALUE,
         },
         tls,
     },
@@ -73,7 +74,7 @@ pub(super) fn pod_view(pod: &Pod) -> PodView {
         withdrawn: readiness_lost_at(status, container),
         started: state.and_then(|it| Some(it.running.as_ref()?.started_at.as_ref()?.0)),
         joined: container.is_some_and(|container| container.started == Some(true)),
-        resynced: pod.annotations().contains_key(RESYNC_ANNOTATION),
+        resynced: pod.annotations().contains_key(KUBELET_RESYNC_ANNOTATION),
         refreshed: pod.annotations().contains_key(CONFIG_REFRESH_ANNOTATION),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         restarts: container.map_or(0, |it| u32::try_from(it.restart_count).unwrap_or(0)),
@@ -161,15 +162,15 @@ pub(super) fn claim_view(claim: &PersistentVolumeClaim, identity: &ClusterIdenti
         // `Lost` means that the PVC's volume no longer exists.
         home: if phase == Some("Lost") { Gone } else { Unknown },
         owned: is_owned_by_cluster(claim, identity),
-        restored: claim.annotations().get(RESTORED_ANNOTATION).cloned(),
-        replaces: claim.annotations().get(REPLACES_CLUSTER_ANNOTATION).cloned(),
-        backed_up: claim.annotations().get(BACKED_UP_DIR_ANNOTATION).cloned(),
+        restored: claim.annotations().get(RESTORED_BACKUP_NAME_ANNOTATION).cloned(),
+        replaces: claim.annotations().get(REPLACED_CLUSTER_ID_ANNOTATION).cloned(),
+        backed_up: claim.annotations().get(BACKED_UP_DATA_DIR_ANNOTATION).cloned(),
         data_of: claim.annotations().get(MEMBER_ANNOTATION).and_then(|it| it.parse().ok()),
         first_seed: claim.annotations().get(INITIAL_SPEC_ANNOTATION).cloned(),
         seed_limit: claim.annotations().get(INITIAL_SIZE_LIMIT_ANNOTATION).cloned(),
-        created_for: claim.annotations().get(CREATED_FOR_ANNOTATION).cloned(),
+        created_for: claim.annotations().get(REQUESTED_STORAGE_ANNOTATION).cloned(),
         kept: claim.annotations().get(DATA_RETENTION_ANNOTATION).map(|how| match how.as_str() {
-            RETAINED_OBJECT_PVC => DroppedMemberDataRetention::Claim,
+            RETAIN_PVC_ANNOTATION_VALUE => DroppedMemberDataRetention::Claim,
             _ => DroppedMemberDataRetention::Volume,
         }),
     }

@@ -108,7 +108,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
                 Some(Action::RestartPod { why, .. })
                     if forcing.contains(why) && is_force_new_cluster_set(observed) => {}
                 Some(action) if is_non_disruptive(observed, action) => {}
-                Some(action) if is_lost_ca_restart(desired, observed, action) => {}
+                Some(action) if is_restart_after_ca_loss(desired, observed, action) => {}
                 Some(action) => findings.push(AuditFinding::Blind(action.to_string())),
                 None => {}
             }
@@ -122,12 +122,12 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             findings.extend(check_peer_listener(observed, plan));
             findings.extend(check_removal(observed, plan));
             findings.extend(check_restart_keeps_quorum(desired, observed, plan));
-            findings.extend(check_rollout(observed, members, plan));
+            findings.extend(check_rolling_restart_is_safe(observed, members, plan));
             findings.extend(check_promotion(observed, plan));
             findings.extend(check_external_members(desired, observed, members, plan));
             findings.extend(check_data_loss_evidence(observed, plan));
             findings.extend(check_enough_data_copies(desired, observed, plan));
-            findings.extend(check_action_during_recovery(desired, observed, members, plan));
+            findings.extend(check_no_change_during_recovery(desired, observed, members, plan));
         }
     }
     findings
@@ -149,7 +149,7 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
 ///
 /// A member that trusts only the lost CAs must restart to load a new CA. Members restart one at a time, so every other
 /// pod must be ready or already trust the current CAs.
-fn is_lost_ca_restart(desired: &Desired, observed: &Observed, action: &Action) -> bool {
+fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
     };
@@ -361,7 +361,7 @@ fn check_pod_deletion(
 }
 
 /// Checks that the membership does not change while a member runs with `force-new-cluster`.
-fn check_action_during_recovery(
+fn check_no_change_during_recovery(
     desired: &Desired,
     observed: &Observed,
     members: &[Member],
@@ -394,7 +394,7 @@ fn check_restart_keeps_quorum(
         return Some(AuditFinding::UnseenPod(*ordinal));
     }
     let action = plan.action.as_ref();
-    if action.is_some_and(|action| is_lost_ca_restart(desired, observed, action)) {
+    if action.is_some_and(|action| is_restart_after_ca_loss(desired, observed, action)) {
         return None;
     }
     let own =
@@ -408,7 +408,11 @@ fn check_restart_keeps_quorum(
 }
 
 /// Reports a rolling restart of a healthy voter if that voter is the leader, or if a learner is still joining.
-fn check_rollout(observed: &Observed, members: &[Member], plan: &Plan) -> Option<AuditFinding> {
+fn check_rolling_restart_is_safe(
+    observed: &Observed,
+    members: &[Member],
+    plan: &Plan,
+) -> Option<AuditFinding> {
     let Some(Action::RestartPod { ordinal, why, .. }) = plan.action else { return None };
     let (RestartReason::Outdated | RestartReason::Requested) = why else { return None };
     let report = observed.report_by_ordinal(ordinal)?;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Gate;
+use super::QuorumGate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
 /// How many log entries a member may be behind the leader and still count as caught up.
@@ -20,7 +20,7 @@ pub(super) struct Cluster<'a> {
     pub(super) observed: &'a Observed,
     pub(super) members: BTreeMap<u32, &'a Member>,
     pub(super) others: Vec<&'a Member>,
-    pub(super) gate: Gate,
+    pub(super) gate: QuorumGate,
 }
 
 impl<'a> Cluster<'a> {
@@ -46,7 +46,7 @@ impl<'a> Cluster<'a> {
             }
         }
         others.sort_by_key(|it| (&it.name, it.id));
-        let gate = Gate::new(observed, list);
+        let gate = QuorumGate::new(observed, list);
         (!list.is_empty()).then_some(Self { desired, observed, members, others, gate })
     }
 

@@ -35,14 +35,14 @@ pub(crate) enum EffectiveSpec {
 
 pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp) -> EffectiveSpec {
     let is_outside_window = maintenance::is_outside_maintenance_window(desired, now);
-    let held = release_before_version_change(desired, observed).filter(|running| {
+    let held = current_release_if_change_pending(desired, observed).filter(|running| {
         is_outside_window
             || awaits_upgrade_backup(desired, observed, running.version)
             || external_members::runs_other_minor_version(desired, observed)
     });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
     let waits = is_outside_window || held.is_some();
-    if waits && is_applied && !needs_repair(desired, observed, now) {
+    if waits && is_applied && !could_spec_edit_repair_cluster(desired, observed, now) {
         return EffectiveSpec::Applied;
     }
     held.map_or(EffectiveSpec::Pending, EffectiveSpec::PendingOn)
@@ -61,7 +61,10 @@ pub(super) fn keeps_current_pod_template(
 }
 
 /// Returns the members' current etcd release, if the spec names a different release that no member runs yet.
-fn release_before_version_change(desired: &Desired, observed: &Observed) -> Option<EtcdRelease> {
+fn current_release_if_change_pending(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<EtcdRelease> {
     let (versions, target) = (recorded_versions(desired, observed), desired.version);
     let version = versions.iter().copied().max()?;
     // The spec names an earlier minor release here only once etcd has prepared the databases for it.
@@ -125,7 +128,7 @@ fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVe
 }
 
 /// Whether the cluster has a fault that recreating pods from the edited spec may repair.
-fn needs_repair(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
+fn could_spec_edit_repair_cluster(desired: &Desired, observed: &Observed, now: Timestamp) -> bool {
     let is_broken = |(ordinal, pod): (&u32, &PodView)| {
         !pod.terminating
             && !fence::is_config_fenced(desired, observed, *ordinal)

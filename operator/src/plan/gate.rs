@@ -24,13 +24,13 @@ pub struct QuorumError {
 
 /// The health of each voter in the latest observation, with quorum safety checks based on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gate {
+pub struct QuorumGate {
     voters: BTreeMap<u64, bool>,
     /// IDs of the voters that see a leader. They count towards quorum even if they are unhealthy.
     with_leader: BTreeSet<u64>,
 }
 
-impl Gate {
+impl QuorumGate {
     /// Determines which voters in `members` are healthy. A healthy voter serves reads, reports the same leader as the
     /// rest of the cluster, and is not corrupt.
     #[must_use]
@@ -99,7 +99,7 @@ impl Gate {
     ///
     /// # Errors
     /// Fails if the voters that are healthy now would not be a majority after one more voter is added.
-    pub fn check_unresponsive_promotion(&self) -> Result<(), QuorumError> {
+    pub fn check_unresponsive_learner_promotion(&self) -> Result<(), QuorumError> {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
@@ -163,10 +163,10 @@ fn serving_members(observed: &Observed) -> BTreeSet<u64> {
 mod tests {
     use super::*;
 
-    fn gate(voters: &[bool]) -> Gate {
+    fn gate(voters: &[bool]) -> QuorumGate {
         let voters: BTreeMap<u64, bool> = (1..).zip(voters.iter().copied()).collect();
         let with_leader = voters.iter().filter(|(_, healthy)| **healthy);
-        Gate { with_leader: with_leader.map(|(id, _)| *id).collect(), voters }
+        QuorumGate { with_leader: with_leader.map(|(id, _)| *id).collect(), voters }
     }
 
     #[test]
@@ -194,8 +194,8 @@ mod tests {
         assert!(gate(&[true]).check_promotion().is_ok());
         assert!(gate(&[true, true, false]).check_promotion().is_ok());
         assert!(gate(&[true, false, false]).check_promotion().is_err());
-        assert!(gate(&[true]).check_unresponsive_promotion().is_err());
-        assert!(gate(&[true, true]).check_unresponsive_promotion().is_ok());
-        assert!(gate(&[true, true, false]).check_unresponsive_promotion().is_err());
+        assert!(gate(&[true]).check_unresponsive_learner_promotion().is_err());
+        assert!(gate(&[true, true]).check_unresponsive_learner_promotion().is_ok());
+        assert!(gate(&[true, true, false]).check_unresponsive_learner_promotion().is_err());
     }
 }

@@ -30,14 +30,14 @@ mod waiting;
 use std::collections::BTreeMap;
 
 pub use action::{Action, RemovalReason, RestartReason};
-pub use bootstrap::seed::{SeedDeletion, SeedStep};
+pub use bootstrap::seed::{SeedPodDeletionMode, SeedStep};
 use cluster::Cluster;
 pub(crate) use drain::must_select_by_serving_label;
-pub use gate::{Gate, QuorumError};
+pub use gate::{QuorumError, QuorumGate};
 use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
-    deleted_claim::member_on_deleted_claim, evacuate::deleted_pvc_wait_reason,
+    deleted_claim::member_name_with_deleted_pvc, evacuate::deleted_pvc_wait_reason,
     grow::LEARNER_TIMEOUT, removal_backup::is_removal_backup_due,
 };
 use membership::{evacuate, external_members, external_removal};
@@ -53,7 +53,7 @@ pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
 pub(crate) use restore::{
     abort::is_restore_being_aborted,
-    in_place::{restore_precondition, restored_cluster_id},
+    in_place::{restored_cluster_id, stop_for_restore_precondition},
 };
 pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;
@@ -249,7 +249,7 @@ fn plan_unknown_membership(
     let is_bootstrapped = bootstrap::is_bootstrapped(observed);
     if desired.size > 0 && is_bootstrapped {
         let plan = recovery::recover::plan(desired, observed, now, no_quorum_reason);
-        return bootstrap::treat_outage_as_first_start(plan, desired, observed)
+        return bootstrap::report_startup_instead_of_outage(plan, desired, observed)
             .with_rule(names::RECOVER);
     }
     if desired.size > 0 {
@@ -361,11 +361,11 @@ fn wait_for_peer_url_repair(desired: &Desired, observed: &Observed, members: &[M
     Plan {
         replicas: (desired.size > 0).then_some(pods),
         protected_voters: u32::try_from(members.len()).unwrap_or(u32::MAX),
-        ..Plan::wait(Waiting::ForeignMember { peer_urls: foreign_peer_urls(desired, members) })
+        ..Plan::wait(Waiting::ForeignMember { peer_urls: unrecognized_peer_urls(desired, members) })
     }
 }
 
-fn foreign_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
+fn unrecognized_peer_urls(desired: &Desired, members: &[Member]) -> Vec<String> {
     let is_foreign = |it: &&Member| desired.identity.ordinal_of_member(&it.peer_urls).is_none();
     members.iter().filter(is_foreign).flat_map(|member| member.peer_urls.clone()).collect()
 }

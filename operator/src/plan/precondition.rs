@@ -59,7 +59,7 @@ impl fmt::Display for Precondition {
 impl Plan {
     /// Returns the precondition for stopping all pods at once, if the plan does that.
     #[must_use]
-    pub fn stop_precondition(
+    pub fn precondition_for_stopping_pods(
         &self,
         desired: &Desired,
         observed: &Observed,
@@ -87,7 +87,7 @@ impl Action {
                 };
                 vec![cause, Some(Precondition::OthersAnswer(*ordinal))]
             }
-            Self::AddLearner { .. } => add_learner_preconditions(observed),
+            Self::AddLearner { .. } => preconditions_for_adding_learner(observed),
             Self::RemoveOther { id, .. } => vec![Some(Precondition::IsDismissed(*id))],
             Self::Defragment { ordinal, .. } => vec![Some(Precondition::OthersAnswer(*ordinal))],
             Self::RestartPod { ordinal, why, .. } => {
@@ -103,7 +103,7 @@ impl Action {
 ///
 /// The cache may show a responding member without a usable PVC. The API server must confirm each such case, because a
 /// stale cache could make the operator replace an intact member.
-fn add_learner_preconditions(observed: &Observed) -> Vec<Option<Precondition>> {
+fn preconditions_for_adding_learner(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());
     let precondition = |ordinal: &u32| {

@@ -20,7 +20,7 @@ use crate::{
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
     plan,
-    plan::{Action, Gate, Plan, Waiting},
+    plan::{Action, Plan, QuorumGate, Waiting},
     tls::CertificatesState,
     validate::Desired,
 };
@@ -36,14 +36,14 @@ pub(super) fn compute_conditions(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &Gate,
+    gate: &QuorumGate,
     phase: Phase,
     now: Timestamp,
 ) -> Vec<Condition> {
     let available = available_condition(desired, observed, plan, gate, now);
     let is_running = phase == Phase::Running && available.status == "True";
     let refusal = rejected_change_reason(desired, observed, plan, outcome, now);
-    let problem = refusal.or_else(|| deleted_claim_reason(desired, observed));
+    let problem = refusal.or_else(|| deleted_pvc_reason_and_message(desired, observed));
     let ready = match problem.filter(|_| is_running) {
         Some((reason, message)) => new_condition(READY, false, reason, message),
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
@@ -121,7 +121,10 @@ fn rejected_change_reason(
 }
 
 /// Returns the condition reason and message while a member whose PVC was deleted waits for its replacement.
-fn deleted_claim_reason(desired: &Desired, observed: &Observed) -> Option<(&'static str, String)> {
+fn deleted_pvc_reason_and_message(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<(&'static str, String)> {
     let waiting = plan::deleted_pvc_wait_reason(desired, observed)?;
     Some((waiting.reason(), waiting.to_string()))
 }
@@ -207,14 +210,14 @@ fn paused_or_restoring_message(
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
-    desired.size == 0 && plan::member_on_deleted_claim(desired, observed).is_none() && !leaves
+    desired.size == 0 && plan::member_name_with_deleted_pvc(desired, observed).is_none() && !leaves
 }
 
 fn available_condition(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,
-    gate: &Gate,
+    gate: &QuorumGate,
     now: Timestamp,
 ) -> Condition {
     if desired.deleting {
@@ -255,7 +258,7 @@ fn available_condition(
     }
     // The membership is known because a majority has just confirmed a read.
     if observed.membership.is_quorum_confirmed() {
-        if let Some(message) = no_space_message(desired, observed) {
+        if let Some(message) = nospace_alarm_message(desired, observed) {
             return new_condition(AVAILABLE, false, "NoSpace", message);
         }
         let message = "a majority of voters is responding";
@@ -295,7 +298,7 @@ fn is_scaling_up_from_zero(observed: &Observed, now: Timestamp) -> bool {
 }
 
 /// Returns the condition message if a `NOSPACE` alarm blocks writes (etcd documentation, "Maintenance", space quota).
-fn no_space_message(desired: &Desired, observed: &Observed) -> Option<String> {
+fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> Option<String> {
     let mut reports = observed.reports.iter();
     let (ordinal, _) =
         reports.find(|(_, report)| report.iter().any(MemberStatusResponse::has_nospace_alarm))?;
@@ -368,7 +371,7 @@ fn degraded_condition(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &Gate,
+    gate: &QuorumGate,
     now: Timestamp,
 ) -> Condition {
     if desired.deleting || is_cluster_stopped(desired, observed) {
@@ -410,13 +413,13 @@ fn degraded_condition(
         let message = format!("{unhealthy} of {} voters {verb} unhealthy", gate.voter_count());
         return new_condition(DEGRADED, true, "MemberUnhealthy", message);
     }
-    if let Some(message) = no_space_message(desired, observed) {
+    if let Some(message) = nospace_alarm_message(desired, observed) {
         return new_condition(DEGRADED, true, "NoSpace", message);
     }
     if let Some((reason, message)) = rejected_change_reason(desired, observed, plan, outcome, now) {
         return new_condition(DEGRADED, true, reason, message);
     }
-    if let Some(message) = quota_above_volume_message(desired, observed) {
+    if let Some(message) = quota_exceeds_volume_warning(desired, observed) {
         return new_condition(DEGRADED, true, "QuotaAboveVolume", message);
     }
     new_condition(DEGRADED, false, "AllHealthy", "every voter is healthy")
@@ -424,7 +427,7 @@ fn degraded_condition(
 
 /// Returns a warning if the database quota in the spec is larger than the smallest volume. That volume would fill up
 /// and crash its member before etcd enforces the quota.
-fn quota_above_volume_message(desired: &Desired, observed: &Observed) -> Option<String> {
+fn quota_exceeds_volume_warning(desired: &Desired, observed: &Observed) -> Option<String> {
     let quota = desired.options.quota_backend_bytes?;
     let claims = observed.claims.values();
     let sizes = claims.filter_map(|claim| quantity::to_whole_units(claim.capacity.as_ref()?));

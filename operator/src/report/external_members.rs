@@ -11,7 +11,7 @@ use crate::{
     api::{JoinStatus, MemberRole, MemberStatus, version::EtcdVersion},
     etcd::Member,
     observe::{JoinTargetCluster, Observed},
-    plan::{Gate, Plan, Waiting, is_removal_backup_due},
+    plan::{Plan, QuorumGate, Waiting, is_removal_backup_due},
     validate::Desired,
 };
 
@@ -95,7 +95,7 @@ pub(super) fn managed_member_count(desired: &Desired, members: &[Member]) -> u32
 pub(super) fn managed_voter_counts(
     desired: &Desired,
     observed: &Observed,
-    gate: &Gate,
+    gate: &QuorumGate,
 ) -> (usize, usize) {
     let members = observed.membership.members().unwrap_or_default().iter();
     let ours = members.filter(|it| !it.learner && is_operator_managed(desired, it));

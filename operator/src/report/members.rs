@@ -14,14 +14,14 @@ use crate::{
     cluster::identity::ClusterIdentity,
     etcd::Member,
     observe::{ClaimView, Membership, Observed},
-    plan::{Gate, InitialCluster},
+    plan::{InitialCluster, QuorumGate},
     validate::Desired,
 };
 
 pub(super) fn compute_member_statuses(
     desired: &Desired,
     observed: &Observed,
-    gate: &Gate,
+    gate: &QuorumGate,
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let Some(members) = observed.membership.members() else {
@@ -42,7 +42,7 @@ pub(super) fn compute_member_statuses(
 
 /// Returns the statuses of a new cluster's initial members, before any has started. `pvc_uids` holds the UIDs of their
 /// PVCs.
-pub(super) fn seeded_member_statuses(
+pub(super) fn initial_member_statuses(
     identity: &ClusterIdentity,
     cluster: &InitialCluster,
     pvc_uids: &BTreeMap<u32, String>,
@@ -59,7 +59,7 @@ pub(super) fn seeded_member_statuses(
 fn member_status(
     desired: &Desired,
     observed: &Observed,
-    gate: &Gate,
+    gate: &QuorumGate,
     ordinal: Option<u32>,
     member: &Member,
     now: Timestamp,
@@ -79,7 +79,8 @@ fn member_status(
     let is_growing = before.is_some_and(|before| db_size > before.db_size);
     let recorded = before.and_then(|before| before.volume.clone());
     let answering = ordinal.filter(|_| report.is_some());
-    let answered_on = answering.and_then(|it| pvc_to_record(observed, it, recorded.is_some()));
+    let answered_on =
+        answering.and_then(|it| pvc_holding_member_data(observed, it, recorded.is_some()));
     MemberStatus {
         name: match ordinal {
             Some(ordinal) => desired.identity.member_name(ordinal),
@@ -110,7 +111,11 @@ fn member_status(
 
 /// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the member
 /// may not be running on the observed PVC. The status then keeps its previous value.
-fn pvc_to_record(observed: &Observed, ordinal: u32, has_recorded_pvc: bool) -> Option<&ClaimView> {
+fn pvc_holding_member_data(
+    observed: &Observed,
+    ordinal: u32,
+    has_recorded_pvc: bool,
+) -> Option<&ClaimView> {
     let claim = observed.claims.get(&ordinal).filter(|claim| claim.has_volume())?;
     let pod = observed.pods.get(&ordinal);
     let started = pod.and_then(|pod| pod.started.and(pod.started.max(pod.created)));

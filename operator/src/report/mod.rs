@@ -27,7 +27,7 @@ use crate::{
     execute::ActionOutcome,
     observe::{DroppedMemberDataRetention, Membership, Observed, PodView},
     plan::{
-        Gate, Plan, SeedStep, Waiting, highest_commit_index, is_recovery_approval_expired,
+        Plan, QuorumGate, SeedStep, Waiting, highest_commit_index, is_recovery_approval_expired,
         is_rendered_by_newer_operator, largest_volume_size, pending_approvals, restored_cluster_id,
     },
     validate::{Desired, InvalidSpec},
@@ -51,7 +51,7 @@ pub fn compute_status(
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
     let members = observed.membership.members().unwrap_or_default();
-    let gate = Gate::new(observed, members);
+    let gate = QuorumGate::new(observed, members);
     let settled = is_cluster_settled(desired, observed, plan, outcome, &gate);
     let seeded = match &plan.seeding {
         Some(SeedStep::Record { cluster, volumes }) => Some((cluster, volumes)),
@@ -78,7 +78,7 @@ pub fn compute_status(
         observed_generation: desired.generation,
         restore: restore::restore_status(desired, observed, plan, cluster_id.as_ref(), now),
         cluster_id,
-        version: latest_version(observed)
+        version: highest_member_version(observed)
             .or_else(|| external_members::join_target_version(joined?)),
         volume_size: largest_volume_size(observed),
         retention_policy: effective_retention_policy(desired, observed),
@@ -89,18 +89,18 @@ pub fn compute_status(
         members: match (joined, seeded) {
             (Some(host), _) => external_members::join_target_statuses(desired, host),
             (None, Some((cluster, volumes))) => {
-                members::seeded_member_statuses(&desired.identity, cluster, volumes)
+                members::initial_member_statuses(&desired.identity, cluster, volumes)
             }
             (None, None) => members::compute_member_statuses(desired, observed, &gate, now),
         },
         guest: external_members::has_joined_external_cluster(desired, observed, plan),
         join: external_members::join_status(desired, observed, joined, now),
         pending_approvals: pending_approvals(plan),
-        kept_volumes: kept_volumes(observed),
+        kept_volumes: volumes_retained_by_recoveries(observed),
         shard_lease: previous.shard_lease.clone(),
         backup: match &observed.backups {
             Some(backups) => Some(backup::backup_status(backups)),
-            None => drill_comparison_status(observed).or_else(|| previous.backup.clone()),
+            None => restore_drill_result_status(observed).or_else(|| previous.backup.clone()),
         },
         conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
@@ -122,7 +122,7 @@ fn status_with_recovery_fields(
 ) -> EtcdClusterStatus {
     let previous = &observed.status;
     let recoveries =
-        recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
+        quorum_recovery_count(desired, previous, observed.membership.members().unwrap_or_default());
     let has_recovered = recoveries > previous.recoveries;
     EtcdClusterStatus {
         recoveries,
@@ -133,7 +133,7 @@ fn status_with_recovery_fields(
         settled_recoveries: if has_recovered { recoveries } else { previous.settled_recoveries },
         unused_approvals: previous.unused_approvals
             + u32::from(is_recovery_approval_expired(desired, observed, now)),
-        lost_at_index: outage_commit_index(desired, observed, now),
+        lost_at_index: commit_index_at_quorum_loss(desired, observed, now),
         logged_revision: observed.logged_revision,
         ..EtcdClusterStatus::default()
     }
@@ -141,14 +141,14 @@ fn status_with_recovery_fields(
 
 /// Returns `status.backup` for a temporary cluster that was restored only to test a backup (a "drill"). The status
 /// holds just the result of comparing the restored keys with the backup.
-fn drill_comparison_status(observed: &Observed) -> Option<BackupStatus> {
+fn restore_drill_result_status(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }
 
 /// Counts the voters that just responded as healthy. If etcd refuses to answer without a login, counts the ready pods
 /// instead. Readiness is a good substitute, because its probe does a linearizable read and needs no credentials.
-fn ready_replicas(desired: &Desired, observed: &Observed, gate: &Gate) -> u32 {
+fn ready_replicas(desired: &Desired, observed: &Observed, gate: &QuorumGate) -> u32 {
     let ready = match observed.membership {
         Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
         _ => external_members::managed_voter_counts(desired, observed, gate).1,
@@ -163,7 +163,7 @@ pub fn member_statuses(
     now: Timestamp,
 ) -> Vec<MemberStatus> {
     let members = observed.membership.members().unwrap_or_default();
-    members::compute_member_statuses(desired, observed, &Gate::new(observed, members), now)
+    members::compute_member_statuses(desired, observed, &QuorumGate::new(observed, members), now)
 }
 
 /// Returns the etcd cluster ID in hexadecimal: the ID recorded in the status, or else the one that the members report.
@@ -181,7 +181,7 @@ pub fn cluster_id(observed: &Observed) -> Option<String> {
 /// Computes the status for the first moments without quorum, when the cause may be only a leader election. Keeps the
 /// previous conditions, and marks the members that no longer respond as unhealthy.
 #[must_use]
-pub fn provisional_status(
+pub fn status_during_possible_election(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -200,7 +200,7 @@ pub fn provisional_status(
 
 /// Whether the status lists a member as healthy although its pod is no longer running.
 #[must_use]
-pub fn lists_stopped_as_healthy(
+pub fn has_unreported_stopped_member(
     cluster: &impl AsRef<ClusterIdentity>,
     status: &EtcdClusterStatus,
     pods: &BTreeMap<u32, PodView>,
@@ -324,7 +324,11 @@ pub fn invalid_spec_status(
 
 /// Returns how many quorum recoveries the cluster has had (`status.recoveries`). A recovery puts its sequence number
 /// into the surviving member's name, so a new recovery is detected from the names of `members`.
-fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Member]) -> u32 {
+fn quorum_recovery_count(
+    desired: &Desired,
+    previous: &EtcdClusterStatus,
+    members: &[Member],
+) -> u32 {
     let under_way =
         members.iter().filter_map(|member| desired.identity.parse_recovery_number(&member.name));
     under_way.max().unwrap_or(0).max(previous.recoveries)
@@ -334,7 +338,11 @@ fn recovery_count(desired: &Desired, previous: &EtcdClusterStatus, members: &[Me
 ///
 /// At first the value follows the members' reports, because failing members may still commit an entry. Once the status
 /// asks the user to approve a quorum recovery, the value stays fixed. If the approval expires, it is updated again.
-fn outage_commit_index(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<u64> {
+fn commit_index_at_quorum_loss(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<u64> {
     let silent = !observed.membership.is_quorum_confirmed() && observed.status.cluster_id.is_some();
     let known = observed.status.lost_at_index;
     let is_offered = match observed.status.pending_approvals.as_slice() {
@@ -361,7 +369,7 @@ fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<
 }
 
 /// Returns the names of the volumes retained by past and ongoing quorum recoveries.
-fn kept_volumes(observed: &Observed) -> Vec<String> {
+fn volumes_retained_by_recoveries(observed: &Observed) -> Vec<String> {
     let claims = observed.claims.values();
     let kept = claims.filter(|claim| claim.kept == Some(DroppedMemberDataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());
@@ -376,7 +384,7 @@ fn is_cluster_settled(
     observed: &Observed,
     plan: &Plan,
     outcome: &ActionOutcome,
-    gate: &Gate,
+    gate: &QuorumGate,
 ) -> bool {
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     // A planned action without an outcome means that Kubernetes rejected it.
@@ -390,7 +398,7 @@ fn is_cluster_settled(
 }
 
 /// Returns the highest etcd version among the members. `status.version` stands in for members that do not respond.
-fn latest_version(observed: &Observed) -> Option<String> {
+fn highest_member_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
     let reported: Vec<&String> = reports.map(|report| &report.version).collect();
@@ -400,7 +408,12 @@ fn latest_version(observed: &Observed) -> Option<String> {
     versions.max().map(|version| version.to_string())
 }
 
-fn compute_phase(desired: &Desired, observed: &Observed, gate: &Gate, settled: bool) -> Phase {
+fn compute_phase(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &QuorumGate,
+    settled: bool,
+) -> Phase {
     let previous = observed.status.phase;
     let size = usize::try_from(desired.size).unwrap_or(usize::MAX);
     let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);

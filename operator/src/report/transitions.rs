@@ -29,7 +29,7 @@ impl Transition {
 pub fn transitions(before: &EtcdClusterStatus, after: &EtcdClusterStatus) -> Vec<Transition> {
     let available = availability_transition(before, after);
     let degraded = health_transition(before, after);
-    let unused = expired_approval_transition(before, after);
+    let unused = recovery_approval_expired_event(before, after);
     let backups = backup_transition(before, after);
     let certificates = certificate_transition(before, after);
     available.into_iter().chain(degraded).chain(unused).chain(backups).chain(certificates).collect()
@@ -62,7 +62,7 @@ fn transition_from_condition(
     Transition::new(fault, if fault { fault_reason } else { normal_reason }, &condition.message)
 }
 
-fn expired_approval_transition(
+fn recovery_approval_expired_event(
     before: &EtcdClusterStatus,
     after: &EtcdClusterStatus,
 ) -> Option<Transition> {

@@ -7,7 +7,9 @@ use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde_json::{Value, json};
 
 use super::tls::{read_key_pair, secret_bytes, secret_text};
-use crate::tls::{InvalidJoinSecret, JoinCredentials, JoinedCas, PasswordLogin, split_pem_bundle};
+use crate::tls::{
+    InvalidJoinSecret, JoinCredentials, JoinedClusterCas, PasswordLogin, split_pem_bundle,
+};
 
 /// Reads the Secret that `spec.bootstrap.join.secretRef` names.
 pub(crate) fn read_join_secret(secret: &Secret) -> Result<JoinCredentials, InvalidJoinSecret> {
@@ -23,7 +25,7 @@ pub(crate) fn read_stored_credentials(secret: &Secret) -> JoinCredentials {
         server_cas: bundle("join-ca.crt"),
         client: read_key_pair(secret, "join-client"),
         login: login.map(|(username, password)| PasswordLogin { username, password }),
-        cas: JoinedCas {
+        cas: JoinedClusterCas {
             clients: bundle("join-client-ca.crt"),
             peers: bundle("join-peer-ca.crt"),
             peer_signer: read_key_pair(secret, "join-signer"),

@@ -54,7 +54,7 @@ const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 /// The annotation that records which profile of default etcd settings (`EtcdOptionDefaults`) a cluster was created
 /// with. The PVCs have it for every profile. The StatefulSet and ConfigMap omit it if the cluster uses etcd's own
 /// defaults.
-pub(crate) const DEFAULTS_ANNOTATION: &str = "etcd.etcd.io/defaults";
+pub(crate) const ETCD_DEFAULTS_PROFILE_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
@@ -63,8 +63,8 @@ pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec"
 pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");
-    if let Some(defaults) = desired.defaults.recorded_name() {
-        metadata["annotations"] = json!({DEFAULTS_ANNOTATION: defaults});
+    if let Some(defaults) = desired.defaults.to_annotation_value() {
+        metadata["annotations"] = json!({ETCD_DEFAULTS_PROFILE_ANNOTATION: defaults});
     }
     metadata
 }

@@ -7,7 +7,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Value, json};
 
 use super::{
-    backup::agent_pod::{BACKUP_LABEL, CLUSTER_LABEL},
+    backup::agent_pod::{BACKUP_LABEL, BACKUP_SOURCE_CLUSTER_LABEL},
     owned_object_metadata,
 };
 use crate::{
@@ -81,7 +81,7 @@ fn with_operator_peers(
         json!({"podSelector": {"matchLabels": {"app.kubernetes.io/managed-by": "etcd-operator"}}}),
         // Agent pods lack the `managed-by` label if the members' anti-affinity selects it.
         json!({"podSelector": {"matchExpressions": [{"key": BACKUP_LABEL, "operator": "Exists"}]}}),
-        json!({"podSelector": {"matchExpressions": [{"key": CLUSTER_LABEL, "operator": "Exists"}]}}),
+        json!({"podSelector": {"matchExpressions": [{"key": BACKUP_SOURCE_CLUSTER_LABEL, "operator": "Exists"}]}}),
     ];
     all.extend(sources.iter().map(|it| json!(it)));
     all

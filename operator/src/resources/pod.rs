@@ -12,7 +12,7 @@ use sha1::{Digest, Sha1};
 
 use super::{
     annotation_patch, drift, member_config,
-    rendering::{RENDERING_ANNOTATION, RENDERING_VERSION},
+    rendering::{RENDERING_VERSION, RENDERING_VERSION_ANNOTATION},
     tls,
 };
 pub use crate::compat::resources_pod::*;
@@ -34,11 +34,11 @@ pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 
 /// The annotation that the operator sets on a pod once its volume is bound. The update makes the kubelet retry starting
 /// the pod.
-pub(crate) const RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
+pub(crate) const KUBELET_RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
-/// Returns the patch that sets [`RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
-pub(crate) fn resync_patch(uid: &str, resource_version: &str) -> Value {
-    annotation_patch(uid, resource_version, json!({RESYNC_ANNOTATION: "true"}))
+/// Returns the patch that sets [`KUBELET_RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
+pub(crate) fn trigger_kubelet_sync_patch(uid: &str, resource_version: &str) -> Value {
+    annotation_patch(uid, resource_version, json!({KUBELET_RESYNC_ANNOTATION: "true"}))
 }
 
 /// The pod annotation that the operator sets to make the kubelet refresh the mounted config file. Any update of a pod
@@ -94,7 +94,7 @@ const NON_ROOT_UID: u32 = 65532;
 /// The member list is not hashed, because adding or removing a member must not restart the other members.
 #[must_use]
 pub fn template_hash(desired: &Desired) -> String {
-    HASH_CACHE.with_borrow_mut(|hashed| {
+    TEMPLATE_HASH_CACHE.with_borrow_mut(|hashed| {
         if let Some((_, hash)) = hashed.iter().find(|(known, _)| known == desired) {
             return hash.clone();
         }
@@ -108,7 +108,7 @@ pub fn template_hash(desired: &Desired) -> String {
 thread_local! {
     /// Caches recent results of [`template_hash`] by desired state. Every reconcile needs the hash, and recomputing it
     /// each time would be an eighth of the operator's work.
-    static HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
+    static TEMPLATE_HASH_CACHE: RefCell<Vec<(Desired, String)>> = const { RefCell::new(Vec::new()) };
 }
 
 const MAX_CACHED_HASHES: usize = 4;
@@ -122,7 +122,7 @@ fn compute_template_hash(desired: &Desired) -> String {
 
 pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let hash = (TEMPLATE_HASH_ANNOTATION.to_owned(), desired.template_hash.clone());
-    let rendering = (RENDERING_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
+    let rendering = (RENDERING_VERSION_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
     let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
     template["metadata"]["labels"][SERVING_LABEL] = json!("true");
     select_linux_nodes(&mut template["spec"]["nodeSelector"]);

@@ -11,7 +11,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 /// run at the same time would keep overwriting each other's template and restarting members.
 pub const RENDERING_VERSION: u32 = 6;
 /// The StatefulSet and pod annotation with the rendering version.
-pub(crate) const RENDERING_ANNOTATION: &str = "etcd.etcd.io/rendering";
+pub(crate) const RENDERING_VERSION_ANNOTATION: &str = "etcd.etcd.io/rendering";
 
 /// Returns the [`RENDERING_VERSION`] of the operator that wrote the StatefulSet, or 1 if no version is annotated.
 #[must_use]
@@ -20,6 +20,6 @@ pub fn rendering_version(set: &StatefulSet) -> u32 {
 }
 
 pub(crate) fn annotated_rendering_version(annotations: Option<&BTreeMap<String, String>>) -> u32 {
-    let written = annotations.and_then(|all| all.get(RENDERING_ANNOTATION)?.parse().ok());
+    let written = annotations.and_then(|all| all.get(RENDERING_VERSION_ANNOTATION)?.parse().ok());
     written.unwrap_or(1)
 }

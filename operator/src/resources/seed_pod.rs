@@ -32,7 +32,7 @@ pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit"
 /// The annotation with the cluster ID and PVC UID that a seed pod was created for.
 pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
-pub(crate) const SEED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/seed-member";
+pub(crate) const SEED_MEMBER_ID_ANNOTATION: &str = "etcd.etcd.io/seed-member";
 
 /// A listen URL that is unreachable from outside the pod: loopback, on a port that the kernel chooses.
 const UNREACHABLE_URL: &str = "http://127.0.0.1:0";
@@ -135,7 +135,7 @@ pub(crate) fn seed_pod(
     }
     metadata["annotations"][SEED_INPUTS_ANNOTATION] =
         json!(cluster.seed_inputs_annotation_value(desired, claim_uid));
-    metadata["annotations"][SEED_MEMBER_ANNOTATION] =
+    metadata["annotations"][SEED_MEMBER_ID_ANNOTATION] =
         json!(format!("{:x}", cluster.member_id(identity, ordinal)));
     // The user's init containers may read these, as well as the host name.
     metadata["labels"]["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());

@@ -17,7 +17,7 @@ pub use super::rendering::{RENDERING_VERSION, rendering_version};
 use super::{
     LAST_VALID_SPEC_ANNOTATION, add_user_metadata, annotation_patch,
     member_annotation::MEMBER_ANNOTATION, metadata_excluded_from_velero, owner_reference, pod,
-    rendering::RENDERING_ANNOTATION,
+    rendering::RENDERING_VERSION_ANNOTATION,
 };
 pub use crate::compat::resources_stateful_set::*;
 use crate::{
@@ -38,7 +38,7 @@ pub(crate) fn replicas_patch(set: &StatefulSet, replicas: u32) -> Value {
 pub(crate) const POD_MISSING_ANNOTATION: &str = "etcd.etcd.io/pod-missing-at";
 
 /// Returns the patch that sets [`POD_MISSING_ANNOTATION`], if the StatefulSet is unchanged since it was observed.
-pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
+pub(crate) fn trigger_stateful_set_sync_patch(set: &StatefulSet, time: &str) -> Value {
     let seen = &set.metadata;
     annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_ANNOTATION: time}))
 }
@@ -46,26 +46,26 @@ pub(crate) fn pod_missing_patch(set: &StatefulSet, time: &str) -> Value {
 /// The PVC annotation that preserves the data of a removed member, such as one that a quorum recovery dropped. The
 /// value is `volume` to keep the PersistentVolume, or `claim` to keep the PVC.
 pub(crate) const DATA_RETENTION_ANNOTATION: &str = "etcd.etcd.io/kept";
-pub(crate) const RETAINED_OBJECT_PV: &str = "volume";
-pub(crate) const RETAINED_OBJECT_PVC: &str = "claim";
+pub(crate) const RETAIN_PV_ANNOTATION_VALUE: &str = "volume";
+pub(crate) const RETAIN_PVC_ANNOTATION_VALUE: &str = "claim";
 
 /// The PVC annotation with the name of the backup that was restored onto the volume.
-pub(crate) const RESTORED_ANNOTATION: &str = "etcd.etcd.io/restored";
+pub(crate) const RESTORED_BACKUP_NAME_ANNOTATION: &str = "etcd.etcd.io/restored";
 
 /// The PVC annotation with the ID of the cluster that the restored data replaces.
-pub(crate) const REPLACES_CLUSTER_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
+pub(crate) const REPLACED_CLUSTER_ID_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
 
 /// The PVC annotation that names an old data directory, left over from before a restore, which the next restore may
 /// delete. It is set only if that directory's data was backed up.
-pub(crate) const BACKED_UP_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
+pub(crate) const BACKED_UP_DATA_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
-pub(crate) const RESTORING_ANNOTATION: &str = "etcd.etcd.io/restoring";
+pub(crate) const RESTORE_IN_PROGRESS_ANNOTATION: &str = "etcd.etcd.io/restoring";
 
 /// Returns the patch that annotates a PVC to show that `backup` is being restored onto it. The patch fails if the PVC
 /// has changed since it was observed. Otherwise a stale observation could mark a completed restore as running again.
 pub(crate) fn restore_started_patch(uid: &str, resource_version: &str, backup: &str) -> Value {
-    annotation_patch(uid, resource_version, json!({RESTORING_ANNOTATION: backup}))
+    annotation_patch(uid, resource_version, json!({RESTORE_IN_PROGRESS_ANNOTATION: backup}))
 }
 
 /// Returns the patch that marks a restore as complete, if the PVC is unchanged since it was observed.
@@ -77,21 +77,25 @@ pub(crate) fn restore_completed_patch(
     backed_up_dir: Option<String>,
 ) -> Value {
     let annotations = json!({
-        RESTORED_ANNOTATION: backup,
-        REPLACES_CLUSTER_ANNOTATION: replaced_cluster_id,
-        BACKED_UP_DIR_ANNOTATION: backed_up_dir,
-        RESTORING_ANNOTATION: null,
+        RESTORED_BACKUP_NAME_ANNOTATION: backup,
+        REPLACED_CLUSTER_ID_ANNOTATION: replaced_cluster_id,
+        BACKED_UP_DATA_DIR_ANNOTATION: backed_up_dir,
+        RESTORE_IN_PROGRESS_ANNOTATION: null,
     });
     annotation_patch(uid, resource_version, annotations)
 }
 
-/// The value of [`RESTORED_ANNOTATION`] that marks the restored data as discarded. No backup has this name, so no later
+/// The value of [`RESTORED_BACKUP_NAME_ANNOTATION`] that marks the restored data as discarded. No backup has this name, so no later
 /// restore mistakes the data for its own.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
 pub(crate) fn discard_restore_patch(uid: &str, resource_version: &str) -> Value {
-    annotation_patch(uid, resource_version, json!({RESTORED_ANNOTATION: DISCARDED_RESTORE_MARKER}))
+    annotation_patch(
+        uid,
+        resource_version,
+        json!({RESTORED_BACKUP_NAME_ANNOTATION: DISCARDED_RESTORE_MARKER}),
+    )
 }
 
 /// The PVC annotation with the time at which a new cluster adopted the PVC.
@@ -122,15 +126,15 @@ pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec
 ///
 /// The operator sets it once the PVCs match the spec, so only later spec edits cause a replacement. This protects PVCs
 /// that were adopted from a deleted cluster, or that differ because an earlier release rejected a spec edit.
-pub const REPLACEABLE_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
+pub const PVC_REPLACEMENT_ALLOWED_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
 /// The PVC annotation with the StorageClass and size that the operator requested when it created the PVC.
 ///
 /// An admission webhook may change those values, so that the PVC differs from the spec. The annotation tells the
 /// operator not to replace such a PVC: the webhook would change the replacement too.
-pub(crate) const CREATED_FOR_ANNOTATION: &str = "etcd.etcd.io/created-for";
+pub(crate) const REQUESTED_STORAGE_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
-/// Formats a requested StorageClass and size as the value of [`CREATED_FOR_ANNOTATION`].
+/// Formats a requested StorageClass and size as the value of [`REQUESTED_STORAGE_ANNOTATION`].
 pub(crate) fn format_class_and_size(class: Option<&str>, size: &Quantity) -> String {
     format!("{}/{}", class.unwrap_or_default(), size.0)
 }
@@ -153,7 +157,7 @@ pub(crate) fn mark_data_retained_patch(
 pub fn stateful_set(desired: &Desired, replicas: u32, volume_size: &Quantity) -> Value {
     let identity = &desired.identity;
     let mut metadata = metadata_excluded_from_velero(desired, &identity.name);
-    metadata["annotations"][RENDERING_ANNOTATION] = json!(RENDERING_VERSION.to_string());
+    metadata["annotations"][RENDERING_VERSION_ANNOTATION] = json!(RENDERING_VERSION.to_string());
     if let Some(followed) = &desired.followed {
         metadata["annotations"][LAST_VALID_SPEC_ANNOTATION] = json!(followed);
     }
@@ -207,7 +211,7 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     let (key, value) = ARGOCD_NO_PRUNE_ANNOTATION;
     annotations.insert(key.to_owned(), value.to_owned());
     let request = format_class_and_size(desired.storage_class.as_deref(), size);
-    annotations.insert(CREATED_FOR_ANNOTATION.to_owned(), request);
+    annotations.insert(REQUESTED_STORAGE_ANNOTATION.to_owned(), request);
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name),
@@ -257,7 +261,7 @@ fn claim_owner_references(desired: &Desired) -> Value {
 #[must_use]
 pub fn resize_claim_patch(uid: &str, resource_version: &str, size: &Quantity) -> Value {
     json!({
-        "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {CREATED_FOR_ANNOTATION: null}},
+        "metadata": {"uid": uid, "resourceVersion": resource_version, "annotations": {REQUESTED_STORAGE_ANNOTATION: null}},
         "spec": {"resources": {"requests": {"storage": size}}},
     })
 }

@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 
 use super::{metadata_excluded_from_velero, owned_object_metadata};
 use crate::{
-    agent::protocol::{CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, SERVER_NAME_ENV_VAR},
+    agent::protocol::{
+        CA_ENV_VAR, CLIENT_CERT_ENV_VAR, CLIENT_KEY_ENV_VAR, TLS_SERVER_NAME_ENV_VAR,
+    },
     api::{EtcdUser, IssuerReference, TlsMode},
     cluster::{
         desired::{Desired, PeerListeners},
@@ -187,7 +189,7 @@ pub(super) fn agent_tls_env_vars(secret: &str) -> Vec<Value> {
         (CA_ENV_VAR, CA_BUNDLE_KEY),
         (CLIENT_CERT_ENV_VAR, "operator.crt"),
         (CLIENT_KEY_ENV_VAR, "operator.key"),
-        (SERVER_NAME_ENV_VAR, SERVER_NAME_KEY),
+        (TLS_SERVER_NAME_ENV_VAR, SERVER_NAME_KEY),
     ];
     let source = |key: &str| json!({"secretKeyRef": {"name": secret, "key": key}});
     all.map(|(name, key)| json!({"name": name, "valueFrom": source(key)})).into()

@@ -20,7 +20,7 @@ use super::{
     CertKeyPair, TlsError,
     certificate::{
         ca_name_suffix, cluster_name_from_ca, expiry_time, has_ed25519_key, is_chain_signed_by,
-        parse_chain, valid_from,
+        parse_chain, validity_start_time,
     },
     signing_key::CaSigningKey,
 };
@@ -144,19 +144,20 @@ impl RotatingCa {
     /// Returns when the current CA will be replaced if it is a legacy Ed25519 CA, and `None` otherwise.
     #[must_use]
     pub fn legacy_ca_rotation_time(&self) -> Option<Timestamp> {
-        let next = valid_from(&self.next.certificate).ok()?;
+        let next = validity_start_time(&self.next.certificate).ok()?;
         self.current.is_legacy_ed25519_ca().then(|| next + TRUST_PROPAGATION_PERIOD)
     }
 
     fn is_next_ca_trusted(&self, now: Timestamp) -> Result<bool, TlsError> {
-        let since = valid_from(&self.next.certificate)?;
+        let since = validity_start_time(&self.next.certificate)?;
         Ok(now.duration_since(since) >= TRUST_PROPAGATION_PERIOD)
     }
 
     /// Whether a regular CA rotation happened within the last [`TRUST_PROPAGATION_PERIOD`]. If so, certificates from
     /// the previous CA may still be in use.
     pub(super) fn was_recently_rotated(&self, now: Timestamp) -> Result<bool, TlsError> {
-        let [current, next] = [&self.current, &self.next].map(|it| valid_from(&it.certificate));
+        let [current, next] =
+            [&self.current, &self.next].map(|it| validity_start_time(&it.certificate));
         // A forced replacement creates both CAs at the same time, and does not count as a rotation.
         Ok(next? > current? && !self.is_next_ca_trusted(now)?)
     }
@@ -241,11 +242,13 @@ impl CertKeyPair {
             CertificateSubject::Server(names) => {
                 params.subject_alt_names =
                     CertificateParams::new(names.to_vec())?.subject_alt_names;
-                params.distinguished_name = common_name("etcd");
+                params.distinguished_name = subject_with_common_name("etcd");
                 // In configurations of earlier releases, etcd's gRPC gateway also uses it as a client certificate.
                 params.extended_key_usages.insert(0, ExtendedKeyUsagePurpose::ServerAuth);
             }
-            CertificateSubject::Client(name) => params.distinguished_name = common_name(name),
+            CertificateSubject::Client(name) => {
+                params.distinguished_name = subject_with_common_name(name)
+            }
             CertificateSubject::Nameless => {
                 params.distinguished_name = DistinguishedName::new();
                 params.distinguished_name.push(DnType::OrganizationName, "etcd");
@@ -274,7 +277,7 @@ pub(super) fn generate_ca_with_key(
 ) -> Result<CertKeyPair, TlsError> {
     let mut params = CertificateParams::default();
     params.distinguished_name =
-        common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
+        subject_with_common_name(&(cluster.to_owned() + &ca_name_suffix(key.der_bytes())));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     set_validity(&mut params, now, lifetime);
@@ -288,7 +291,7 @@ fn generate_key() -> Result<KeyPair, TlsError> {
     key.map_err(|_| TlsError::Random(getrandom::Error::UNEXPECTED))
 }
 
-fn common_name(name: &str) -> DistinguishedName {
+fn subject_with_common_name(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
     names.push(DnType::CommonName, name);
     names

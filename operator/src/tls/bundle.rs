@@ -10,7 +10,7 @@ const DER_PREFIX: &[u8] = &[0x30, 0x82];
 /// The error for a CA bundle that has no certificate, or a damaged one.
 #[derive(Debug, thiserror::Error)]
 #[error("the file is not a certificate bundle")]
-pub(crate) struct InvalidBundle;
+pub(crate) struct InvalidCertificateBundle;
 
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
@@ -20,7 +20,7 @@ pub(crate) struct BundleEntry {
 
 /// Reads a DER certificate or a PEM file. A PEM file may be indented or on one line, and may have Windows line endings
 /// and comments in any encoding. A blank file has no certificates.
-pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle> {
+pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidCertificateBundle> {
     if file.starts_with(DER_PREFIX) {
         return Ok(vec![BundleEntry { der: file.to_vec().into(), pem: encode_pem(file) }]);
     }
@@ -29,7 +29,7 @@ pub(crate) fn read_bundle(file: &[u8]) -> Result<Vec<BundleEntry>, InvalidBundle
         return Ok(Vec::new());
     }
     let entries: Option<Vec<_>> = text.split(PEM_BEGIN).skip(1).map(parse_pem_block).collect();
-    entries.filter(|entries| !entries.is_empty()).ok_or(InvalidBundle)
+    entries.filter(|entries| !entries.is_empty()).ok_or(InvalidCertificateBundle)
 }
 
 /// Parses one PEM block. `after_begin` is the text after its `BEGIN` line.

@@ -168,7 +168,7 @@ pub fn expiry_time(certificate: &str) -> Result<Timestamp, TlsError> {
     Timestamp::from_second(end).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
-pub(super) fn valid_from(certificate: &str) -> Result<Timestamp, TlsError> {
+pub(super) fn validity_start_time(certificate: &str) -> Result<Timestamp, TlsError> {
     let begin = inspect_leaf(certificate, |it| it.validity().not_before.timestamp())?;
     Timestamp::from_second(begin).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }

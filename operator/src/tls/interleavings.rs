@@ -32,7 +32,7 @@ enum RotationEvent {
     Days(i64),
 }
 
-fn events() -> impl Strategy<Value = Vec<RotationEvent>> {
+fn arbitrary_rotation_events() -> impl Strategy<Value = Vec<RotationEvent>> {
     let event = prop_oneof![
         6 => Just(RotationEvent::Reconcile),
         4 => (1..400_i64).prop_map(RotationEvent::Seconds),
@@ -186,7 +186,7 @@ proptest! {
     })]
 
     #[test]
-    fn members_and_clients_always_accept_each_other(events in events(), by_earlier_release: bool) {
+    fn members_and_clients_always_accept_each_other(events in arbitrary_rotation_events(), by_earlier_release: bool) {
         let mut trust = RotationModel::new(by_earlier_release);
         for event in &events {
             trust.apply_event(event);

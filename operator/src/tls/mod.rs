@@ -26,7 +26,7 @@ pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
-pub use join::{ExternalAccess, JoinedCas, PasswordLogin};
+pub use join::{ExternalMemberAccess, JoinedClusterCas, PasswordLogin};
 pub(crate) use join::{InvalidJoinSecret, JoinCredentials};
 pub use state::{Certificates, CertificatesState};
 

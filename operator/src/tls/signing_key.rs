@@ -14,7 +14,7 @@ use rustls::{
 
 use super::{CertKeyPair, TlsError, certificate::inspect_leaf};
 
-static ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
+static SUPPORTED_SIGNATURE_ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &PKCS_ECDSA_P256_SHA256),
     (SignatureScheme::ECDSA_NISTP384_SHA384, &PKCS_ECDSA_P384_SHA384),
     (SignatureScheme::RSA_PKCS1_SHA256, &PKCS_RSA_SHA256),
@@ -32,7 +32,7 @@ impl CaSigningKey {
         let unusable = || TlsError::NotAKey("the CA's key");
         let key = PrivateKeyDer::from_pem_slice(ca.key.as_bytes()).map_err(|_| unusable())?;
         let key = any_supported_type(&key).map_err(|_| unusable())?;
-        let (signer, algorithm) = ALGORITHMS
+        let (signer, algorithm) = SUPPORTED_SIGNATURE_ALGORITHMS
             .iter()
             .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[*scheme])?, *algorithm)))
             .ok_or_else(unusable)?;

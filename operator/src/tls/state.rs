@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::{ExternalAccess, TlsClient};
+use super::{ExternalMemberAccess, TlsClient};
 
 /// The certificates that are currently usable for a cluster, and their status.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +20,7 @@ pub struct Certificates {
     /// Whether the operator is waiting for an external issuer to sign a certificate.
     pub is_awaited: bool,
     /// The TLS clients and credentials for connecting to the existing etcd cluster that this cluster joined.
-    pub external: ExternalAccess,
+    pub external: ExternalMemberAccess,
     /// Whether members trust the peer CA of the existing etcd cluster that they joined (`spec.bootstrap.join`).
     pub trusts_joined_peers: bool,
 }

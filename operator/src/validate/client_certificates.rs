@@ -27,7 +27,7 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
     let why = match inputs.users {
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
-        None if set.is_some_and(|set| !template_requires_certificates(set)) => return,
+        None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
         None => "the change to spec.tls is on hold until the operator has listed the EtcdUsers, \
          because the change could lock them out. If this message persists, install the CRDs and \
          the ClusterRole of this operator release"
@@ -82,7 +82,7 @@ fn preferred_mode_tls_settings() -> DesiredTls {
     }
 }
 
-fn template_requires_certificates(set: &StatefulSet) -> bool {
+fn pod_template_requires_client_certs(set: &StatefulSet) -> bool {
     let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let annotations = template.and_then(|it| it.annotations.as_ref());
     annotations.and_then(|it| it.get(tls::TLS_MODE_ANNOTATION)).map(|it| tls::parse_tls_mode(it))

@@ -15,9 +15,9 @@ use crate::{
     k8s::quantity,
     observe::{LiveObjects, is_owned_by, minimum_pvc_size, pvc_capacity, requested_size},
     resources::{
-        DEFAULTS_ANNOTATION,
+        ETCD_DEFAULTS_PROFILE_ANNOTATION,
         pod::ETCD_CONTAINER,
-        stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, REPLACEABLE_ANNOTATION},
+        stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     },
 };
 
@@ -27,23 +27,24 @@ const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
-    if let Some(image) = image_if_version_rejected(cluster, desired, live) {
+    if let Some(image) = current_image_if_version_rejected(cluster, desired, live) {
         desired.image = image;
     }
-    desired.defaults = recorded_defaults(cluster, live, &desired.identity.uid);
-    let size = largest_spec_size(desired, live);
+    desired.defaults = etcd_option_defaults_for_cluster(cluster, live, &desired.identity.uid);
+    let size = largest_storage_size_ever_specified(desired, live);
     let claims = || live.claims.values().chain(live.left.values());
-    let is_mismatched = claims().any(|claim| differs_from_spec(claim, desired, &size, live));
+    let is_mismatched =
+        claims().any(|claim| has_storage_spec_mismatch(claim, desired, &size, live));
     let uid = Some(&desired.identity.uid);
-    let is_replaceable =
-        !is_mismatched || claims().any(|it| it.annotations().get(REPLACEABLE_ANNOTATION) == uid);
+    let is_replaceable = !is_mismatched
+        || claims().any(|it| it.annotations().get(PVC_REPLACEMENT_ALLOWED_ANNOTATION) == uid);
     if desired.defaults != EtcdOptionDefaults::Etcd {
         let bytes = volume_bytes_for_quota(desired, live, is_mismatched && is_replaceable);
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
     }
-    let name = desired.defaults.recorded_name().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
-    desired.claims.annotations.insert(DEFAULTS_ANNOTATION.to_owned(), name.to_owned());
-    let annotation = REPLACEABLE_ANNOTATION.to_owned();
+    let name = desired.defaults.to_annotation_value().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
+    desired.claims.annotations.insert(ETCD_DEFAULTS_PROFILE_ANNOTATION.to_owned(), name.to_owned());
+    let annotation = PVC_REPLACEMENT_ALLOWED_ANNOTATION.to_owned();
     match is_replaceable {
         true => desired.claims.annotations.insert(annotation, desired.identity.uid.clone()),
         false => desired.claims.annotations.remove(&annotation),
@@ -53,7 +54,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
 
 /// Whether the PVC `claim` has another StorageClass than the spec, or is larger than the spec asks for. A PVC that is
 /// larger only because the user expanded it directly still matches the spec.
-fn differs_from_spec(
+fn has_storage_spec_mismatch(
     claim: &PersistentVolumeClaim,
     desired: &Desired,
     largest_spec_size: &Quantity,
@@ -67,7 +68,7 @@ fn differs_from_spec(
 }
 
 /// Returns the highest value that `spec.storage.size` has ever had, as recorded in an annotation on the PVCs.
-fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
+fn largest_storage_size_ever_specified(desired: &Desired, live: &LiveObjects) -> Quantity {
     let set = live.stateful_set.as_ref().and_then(|set| set.spec.as_ref());
     // A PVC without the annotation falls back to the size in the StatefulSet's claim template.
     let initial = set.and_then(|set| requested_size(set.volume_claim_templates.as_ref()?.first()?));
@@ -85,7 +86,7 @@ fn largest_spec_size(desired: &Desired, live: &LiveObjects) -> Quantity {
 ///
 /// The image is read from the StatefulSet. It cannot be derived from the running version, because each registry may
 /// have its own tag format.
-fn image_if_version_rejected(
+fn current_image_if_version_rejected(
     cluster: &EtcdCluster,
     desired: &Desired,
     live: &LiveObjects,
@@ -107,18 +108,24 @@ fn image_if_version_rejected(
 
 /// Returns which default etcd settings the cluster uses. Looks for the annotation that records them on the StatefulSet,
 /// then on the ConfigMap, then on the PVCs.
-fn recorded_defaults(cluster: &EtcdCluster, live: &LiveObjects, uid: &str) -> EtcdOptionDefaults {
+fn etcd_option_defaults_for_cluster(
+    cluster: &EtcdCluster,
+    live: &LiveObjects,
+    uid: &str,
+) -> EtcdOptionDefaults {
     let set = live.stateful_set.as_ref().filter(|it| is_owned_by(*it, uid));
     let config = live.config_map.as_ref().filter(|it| is_owned_by(*it, uid));
     // A missing StatefulSet alone does not prove that the cluster is new, because the operator's cache may be stale.
     let is_new = set.is_none() && config.is_none() && !cluster.is_bootstrapped();
-    let name = set.and_then(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
-    let name = name.or_else(|| config?.annotations().get(DEFAULTS_ANNOTATION).cloned());
+    let name = set.and_then(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
+    let name =
+        name.or_else(|| config?.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
     let mut claims = live.claims.values().chain(live.left.values());
-    let on_claims = claims.find_map(|it| it.annotations().get(DEFAULTS_ANNOTATION).cloned());
+    let on_claims =
+        claims.find_map(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
     match name.or(on_claims) {
         Some(name) if name == BUILT_IN_DEFAULTS_MARKER => EtcdOptionDefaults::Etcd,
-        Some(name) => EtcdOptionDefaults::from_recorded_name(&name),
+        Some(name) => EtcdOptionDefaults::from_annotation_value(&name),
         None if is_joining_external_cluster(cluster) => EtcdOptionDefaults::Joined,
         None if is_new => EtcdOptionDefaults::Bounded,
         None => EtcdOptionDefaults::Etcd,
@@ -320,7 +327,7 @@ mod tests {
             ("slow", "1Gi", Some("a deleted cluster"), false),
         ] {
             let mut annotations = json!({LARGEST_SPEC_SIZE_ANNOTATION: size});
-            annotations[REPLACEABLE_ANNOTATION] = json!(marked_by.unwrap_or_default());
+            annotations[PVC_REPLACEMENT_ALLOWED_ANNOTATION] = json!(marked_by.unwrap_or_default());
             let claim = json!({
                 "metadata": {"annotations": annotations},
                 "spec": {"storageClassName": class, "resources": {"requests": {"storage": size}}},
@@ -329,7 +336,7 @@ mod tests {
             let claims = [(0, serde_json::from_value(claim).expect("a claim"))].into();
             let live = LiveObjects { claims, ..LiveObjects::default() };
             let annotations = desired_with_defaults(&cluster, &live).claims.annotations;
-            let is_allowed = annotations.contains_key(REPLACEABLE_ANNOTATION);
+            let is_allowed = annotations.contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION);
             assert_eq!(is_allowed, expected, "{class}, {size}, {marked_by:?}");
         }
     }
@@ -339,8 +346,7 @@ mod tests {
         let cluster = cluster(json!({"clusterID": "c"}));
         let mut live = live_objects(&cluster, EtcdOptionDefaults::Lasting);
         for (ordinal, size, quota) in [(0, "8Gi", 3840), (1, "1Gi", 256)] {
-            let annotations =
-                json!({LARGEST_SPEC_SIZE_ANNOTATION: "8Gi", REPLACEABLE_ANNOTATION: cluster.uid()});
+            let annotations = json!({LARGEST_SPEC_SIZE_ANNOTATION: "8Gi", PVC_REPLACEMENT_ALLOWED_ANNOTATION: cluster.uid()});
             let claim = json!({
                 "metadata": {"annotations": annotations},
                 "spec": {"resources": {"requests": {"storage": size}}},

@@ -30,8 +30,8 @@ pub(crate) fn desired_state(
     inputs: &DesiredStateInputs<'_>,
 ) -> Result<Desired, InvalidSpec> {
     let (cluster, setup) = (&*valid.cluster, inputs.setup);
-    let mut desired =
-        valid.add_fallback_details(validate_without_template_hash(cluster, &setup.domain)?);
+    let mut desired = valid
+        .attach_spec_and_fallback_reason(validate_without_template_hash(cluster, &setup.domain)?);
     desired.identity.volumes.clone_from(&inputs.live.volumes);
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {

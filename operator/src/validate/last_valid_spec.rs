@@ -45,7 +45,7 @@ pub(crate) struct LastValidSpec<'a> {
 impl LastValidSpec<'_> {
     /// Copies the last valid spec into `desired`, to be saved in a StatefulSet annotation. If the operator is not using
     /// the current spec, also copies the reason.
-    pub(super) fn add_fallback_details(&self, mut desired: Desired) -> Desired {
+    pub(super) fn attach_spec_and_fallback_reason(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
         desired
@@ -101,29 +101,29 @@ pub(super) fn check_newer_validation_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
 ) -> Result<(), InvalidSpec> {
-    let mut found = newer_validation_errors(&cluster.spec);
+    let mut found = violations_of_newer_rules(&cluster.spec);
     if found.is_empty() {
         return Ok(());
     }
     let known = match last_valid_spec.and_then(|it| serde_json::from_value(json!(it)).ok()) {
-        Some(spec) => newer_validation_errors(&spec),
+        Some(spec) => violations_of_newer_rules(&spec),
         None if cluster.is_bootstrapped() => return Ok(()),
         None => Vec::new(),
     };
     let known: BTreeSet<String> = known.into_iter().map(|it| it.message).collect();
     found.retain(|it| !known.contains(&it.message));
-    let found = SpecError::bounded_list(found);
+    let found = SpecError::truncate_with_summary(found);
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(SpecError::join(&found))) }
 }
 
 /// Returns all violations of the validation rules that were added in later operator releases.
 ///
 /// The list has no length limit, because it is compared with the last valid spec's list to find new errors.
-fn newer_validation_errors(spec: &EtcdClusterSpec) -> Vec<SpecError> {
+fn violations_of_newer_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::warnings_for_impossible_schedules);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
     let suites = spec.cipher_suite_conflict().map(|it| SpecError::new("spec.options", &it));
-    let others = spec.reference_errors().into_iter().chain(spec.pod_label_count_error());
+    let others = spec.invalid_object_name_errors().into_iter().chain(spec.pod_label_count_error());
     windows.chain(suites).chain(others).collect()
 }
 
@@ -176,10 +176,10 @@ pub(crate) fn spec_for_backups<'a>(
     set: Option<&StatefulSet>,
 ) -> SpecForBackups<'a> {
     let Ok(followed) = resolve_valid_spec(cluster, set) else {
-        let cluster = Cow::Owned(without_rejected_settings(cluster));
+        let cluster = Cow::Owned(sanitize_cluster_for_backups(cluster));
         return SpecForBackups { cluster, may_prune: false };
     };
-    let newer = followed.why.iter().flat_map(|_| newer_validation_errors(&cluster.spec));
+    let newer = followed.why.iter().flat_map(|_| violations_of_newer_rules(&cluster.spec));
     let mut errors = cluster.spec.refused.iter().cloned().chain(newer);
     let may_prune = !errors.any(|it| it.affects_backups());
     SpecForBackups { cluster: followed.cluster, may_prune }
@@ -189,11 +189,11 @@ pub(crate) fn spec_for_backups<'a>(
 ///
 /// Backups normally fall back to the last valid spec, which is stored on the StatefulSet. This copy keeps backups
 /// working if the StatefulSet is lost.
-fn without_rejected_settings(cluster: &EtcdCluster) -> EtcdCluster {
+fn sanitize_cluster_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     // The errors in `spec.refused` keep backup pods from using an invalid store.
-    for error in newer_validation_errors(&cluster.spec) {
-        error.add_to(&mut copy.spec.refused);
+    for error in violations_of_newer_rules(&cluster.spec) {
+        error.append_to_capped_list(&mut copy.spec.refused);
     }
     if copy.spec.refused.iter().any(SpecError::affects_pod_template) {
         copy.spec.pod_template = PodTemplate::default();
@@ -279,7 +279,7 @@ mod tests {
     fn annotated_stateful_set(cluster: &EtcdCluster, before: Option<&StatefulSet>) -> StatefulSet {
         let followed = resolve_valid_spec(cluster, before).expect("a spec");
         let desired = validate(&followed.cluster, DEFAULT_DOMAIN).expect("a spec");
-        let desired = followed.add_fallback_details(desired);
+        let desired = followed.attach_spec_and_fallback_reason(desired);
         let set = stateful_set(&desired, 3, &desired.storage_size);
         serde_json::from_value(set).expect("a StatefulSet")
     }

@@ -96,7 +96,7 @@ fn a_fenced_member_releases_no_pending_edit() {
     let mut cluster = with_pending_edit(&sketch);
     assert!(!keeps_template(&cluster));
     let file = cluster.1.config.as_mut().and_then(|it| it.get_mut("demo-2.yaml")).expect("a file");
-    *file = member_config::with_fence(file);
+    *file = member_config::with_startup_blocked(file);
     assert!(keeps_template(&cluster));
 }
 

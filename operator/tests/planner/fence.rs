@@ -147,7 +147,8 @@ fn unfenced_member_restarts_even_without_quorum() {
     );
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::config_for_started_member(&desired, 1, 1);
-    observed.config = Some([("demo-1.yaml".to_owned(), member_config::with_fence(&file))].into());
+    observed.config =
+        Some([("demo-1.yaml".to_owned(), member_config::with_startup_blocked(&file))].into());
     let mut fenced = desired.clone();
     fenced.fenced = vec!["demo-1".to_owned()];
     let still = plan(&fenced, &observed, NOW);

@@ -6,7 +6,7 @@ use operator::{
     etcd::DatabaseStatus,
     execute::ActionOutcome,
     observe::{JoinTarget, JoinTargetCluster, Membership, Observed, PreRestoreBackup, RestoreView},
-    plan::{Action, Gate, RestartReason, Task, Waiting, audit::audit, plan},
+    plan::{Action, QuorumGate, RestartReason, Task, Waiting, audit::audit, plan},
     report,
     resources::member_config,
     tls::CertificatesState,
@@ -135,7 +135,7 @@ fn no_voter_is_healthy_without_a_leader() {
     let (_, observed) =
         read("want 3 on 3.6.17 bootstrapped\n demo-0 voter\n demo-1 voter\n demo-2 voter");
     assert_eq!(
-        Gate::new(&observed, observed.membership.members().expect("members")).healthy_count(),
+        QuorumGate::new(&observed, observed.membership.members().expect("members")).healthy_count(),
         0
     );
 }

@@ -5,7 +5,7 @@ use operator::{
     api::Maintenance,
     observe::{ClaimView, Observed},
     plan::{audit::audit, plan},
-    resources::stateful_set::REPLACEABLE_ANNOTATION,
+    resources::stateful_set::PVC_REPLACEMENT_ALLOWED_ANNOTATION,
     validate::Desired,
 };
 
@@ -17,7 +17,10 @@ const THREE: &str = "want 3 on 3.5.21 bootstrapped\n demo-0 voter\n demo-1 voter
 fn moving(sketch: &str, moved: &[u32]) -> (Desired, Observed) {
     let (mut desired, mut observed) = read(sketch);
     desired.storage_class = Some("fast".to_owned());
-    desired.claims.annotations.insert(REPLACEABLE_ANNOTATION.to_owned(), "uid".to_owned());
+    desired
+        .claims
+        .annotations
+        .insert(PVC_REPLACEMENT_ALLOWED_ANNOTATION.to_owned(), "uid".to_owned());
     for (ordinal, claim) in &mut observed.claims {
         claim.class = Some(if moved.contains(ordinal) { "fast" } else { "slow" }.to_owned());
     }

@@ -32,17 +32,17 @@ pub struct ConditionSpan {
 }
 
 /// Returns the guards (Boolean conditions) in `source` in order, skipping test code.
-pub fn find_guards(source: &str) -> syn::Result<Vec<ConditionSpan>> {
-    let mut finder = GuardFinder(Vec::new());
+pub fn find_boolean_conditions(source: &str) -> syn::Result<Vec<ConditionSpan>> {
+    let mut finder = ConditionFinder(Vec::new());
     finder.visit_file(&syn::parse_file(source)?);
     finder.0.sort_by_key(|guard| (guard.bytes.start, guard.bytes.end));
     finder.0.dedup();
     Ok(finder.0)
 }
 
-struct GuardFinder(Vec<ConditionSpan>);
+struct ConditionFinder(Vec<ConditionSpan>);
 
-impl GuardFinder {
+impl ConditionFinder {
     /// Adds the source position of `condition` to the list. For `a && b` or `a || b`, adds each operand instead.
     fn record_condition(&mut self, condition: &Expr) {
         match condition {
@@ -66,7 +66,7 @@ impl GuardFinder {
     }
 }
 
-impl<'ast> Visit<'ast> for GuardFinder {
+impl<'ast> Visit<'ast> for ConditionFinder {
     fn visit_expr(&mut self, expr: &'ast Expr) {
         match expr {
             Expr::If(branch) => self.record_condition(&branch.cond),
@@ -124,7 +124,11 @@ mod tests {
     use super::*;
 
     fn guards_of(source: &str) -> Vec<&str> {
-        find_guards(source).expect("valid Rust").into_iter().map(|it| &source[it.bytes]).collect()
+        find_boolean_conditions(source)
+            .expect("valid Rust")
+            .into_iter()
+            .map(|it| &source[it.bytes])
+            .collect()
     }
 
     #[test]

@@ -57,7 +57,8 @@ fn is_non_test_rust_file(file: &Path) -> bool {
 
 fn mutants_in_file(file: &Path) -> Result<Vec<Mutant>, Error> {
     let source = fs::read_to_string(file).map_err(Error::wrap_io_error_for(file))?;
-    let guards = guards::find_guards(&source).map_err(|why| Error::Syntax(file.to_owned(), why))?;
+    let guards = guards::find_boolean_conditions(&source)
+        .map_err(|why| Error::Syntax(file.to_owned(), why))?;
     let both = guards.iter().flat_map(|guard| [(guard, false), (guard, true)]);
     let mutants = both.map(|(guard, forced)| Mutant {
         file: file.to_owned(),

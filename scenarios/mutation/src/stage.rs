@@ -47,7 +47,7 @@ pub fn run_stage(
     let caught = parallel_filter_map(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
         for PassingCommand { command, .. } in reaching.take(limits.tries) {
-            if !run_command(command, "MUTANT", id.to_string().as_ref())? {
+            if !run_test_with_env_var(command, "MUTANT", id.to_string().as_ref())? {
                 eprintln!("mutant {id} was caught by the test command: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
             }
@@ -61,7 +61,7 @@ pub fn run_stage(
 fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
-    if !run_command(command, "MUTANT_LOG", log.path().as_ref())? {
+    if !run_test_with_env_var(command, "MUTANT_LOG", log.path().as_ref())? {
         eprintln!(
             "skipping this test command, because it fails even on the unmutated code: {command}"
         );
@@ -72,7 +72,7 @@ fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     Ok(Some(PassingCommand { command, reached }))
 }
 
-fn run_command(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
+fn run_test_with_env_var(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).env_remove("MUTANT").env(variable, value);
     let status = shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();

@@ -16,7 +16,7 @@ pub use args::{
     adapter::{AdapterOptions, ScoreCardArgs, TestAdapterArgs},
     run::RunArgs,
     search::{
-        CiArgs, FuzzArgs, GeneratorKind, MergeArgs, PlantedArgs, ShouldWriteShardResult,
+        CiArgs, FuzzArgs, GeneratorKind, MergeArgs, PlantedBugsArgs, ShouldWriteShardResult,
         ShrinkArgs, SweepArgs,
     },
     soak::{CompareArgs, SoakArgs},
@@ -82,7 +82,7 @@ pub enum Command {
     #[command(after_help = EXIT_CODES_HELP)]
     Sweep(SweepArgs),
     /// Lists the deliberate bugs that can be injected into the operator, or checks that scenarios detect them.
-    Planted(PlantedArgs),
+    Planted(PlantedBugsArgs),
     /// Runs a soak test: one long-lived cluster with faults and periodic reports.
     #[command(after_help = EXIT_CODES_HELP)]
     Soak(SoakArgs),

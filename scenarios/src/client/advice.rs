@@ -9,12 +9,12 @@ use super::{
     KubeErrorContext, User,
     manual_edits::{PODS, PVCS},
 };
-use crate::oracles::advice::{RecommendedCommand, SimulatedUser};
+use crate::oracles::advice::{RecommendedCommand, RecommendedCommandScheduler};
 
 impl User {
-    pub(crate) async fn update_advice_state(
+    pub(crate) async fn update_simulated_user(
         &self,
-        change: impl FnOnce(&mut SimulatedUser),
+        change: impl FnOnce(&mut RecommendedCommandScheduler),
     ) -> WorldResult {
         change(&mut self.advice.lock());
         Ok(())
@@ -22,8 +22,11 @@ impl User {
 
     /// Returns the command that the simulated user should run now, if any, and records it as run. The commands come
     /// from recommendations in the EtcdCluster's status.
-    pub(crate) fn take_due_advice(&self, resource: &ObservedCluster) -> Option<RecommendedCommand> {
-        self.advice.lock().take_due_advice(resource, self.elapsed())
+    pub(crate) fn take_due_recommended_command(
+        &self,
+        resource: &ObservedCluster,
+    ) -> Option<RecommendedCommand> {
+        self.advice.lock().take_due_recommended_command(resource, self.elapsed())
     }
 
     /// Deletes a pod or PVC, like `kubectl delete KIND NAME`.

@@ -19,7 +19,7 @@ use super::{
 pub(super) type ApprovalAnnotation = (String, String);
 
 impl User {
-    pub(crate) async fn set_requested_approval(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn approve_operator_request(&self, cluster: &str) -> WorldResult {
         let (key, value) = self.read_requested_approval(cluster).await?;
         self.annotate_cluster(cluster, &key, Some(value)).await
     }
@@ -38,9 +38,11 @@ impl User {
 
     async fn read_requested_approval(&self, cluster: &str) -> UserResult<ApprovalAnnotation> {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
-        parse_approval(&found.data["status"]).ok_or_else(|| WorldOperationError::Kubernetes {
-            doing: "find an approval request in the status".to_owned(),
-            why: "no condition message contains a `kubectl annotate` command".to_owned(),
+        find_requested_approval_annotation(&found.data["status"]).ok_or_else(|| {
+            WorldOperationError::Kubernetes {
+                doing: "find an approval request in the status".to_owned(),
+                why: "no condition message contains a `kubectl annotate` command".to_owned(),
+            }
         })
     }
 
@@ -70,7 +72,7 @@ impl User {
 
 /// Finds a `kubectl annotate` command, quoted in backticks, in the status's condition messages, and returns its
 /// `KEY=VALUE`. If the status offers both a restore and a quorum recovery, picks the quorum recovery.
-fn parse_approval(status: &Value) -> Option<ApprovalAnnotation> {
+fn find_requested_approval_annotation(status: &Value) -> Option<ApprovalAnnotation> {
     let conditions = status["conditions"].as_array()?.iter();
     conditions
         .filter_map(|condition| condition["message"].as_str())
@@ -91,7 +93,7 @@ mod tests {
                       etcd.etcd.io/recover-quorum=1f/1`";
         let status = json!({"conditions": [{"message": "fine"}, {"message": advice}]});
         let expected = ("etcd.etcd.io/recover-quorum".to_owned(), "1f/1".to_owned());
-        assert_eq!(parse_approval(&status), Some(expected));
-        assert_eq!(parse_approval(&json!({})), None);
+        assert_eq!(find_requested_approval_annotation(&status), Some(expected));
+        assert_eq!(find_requested_approval_annotation(&json!({})), None);
     }
 }

@@ -173,7 +173,7 @@ impl User {
     }
 
     /// Checks that `BACKUP_MARKER_KEY` has the value written just before the latest backup. Describes any mismatch.
-    pub(crate) async fn check_backup_readable(&self) -> UserResult<Option<String>> {
+    pub(crate) async fn check_backup_marker_restored(&self) -> UserResult<Option<String>> {
         let expected = self.last_backup.lock().clone().map(|backup| backup.content);
         let read = async |client: &mut Etcd| {
             let response = client.get(BACKUP_MARKER_KEY, None).await?;

@@ -75,7 +75,7 @@ pub(crate) fn second_cluster_name(first_cluster_name: &str) -> String {
 
 /// Raises the backend quota to 2 GiB if `spec` has `bootstrap.join`. This matches the cluster being joined, which uses
 /// etcd's default quota.
-pub(super) fn raise_quota_for_join(spec: &mut Value) {
+pub(super) fn raise_backend_quota_if_joining(spec: &mut Value) {
     if spec.pointer("/bootstrap/join").is_some() {
         raise_backend_quota(spec);
     }

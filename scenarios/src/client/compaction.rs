@@ -15,7 +15,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const COMPACTED_ERROR: &str = "compacted";
 
 impl User {
-    pub(crate) async fn delete_keys_of_client_history(&self, history: u32) -> WorldResult {
+    pub(crate) async fn delete_test_client_keys(&self, history: u32) -> WorldResult {
         let all = DeleteOptions::new().with_prefix();
         let keys = key_prefix(history);
         let delete = async |mut client: Client| client.delete(keys, Some(all)).await.map(drop);

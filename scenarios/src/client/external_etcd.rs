@@ -50,23 +50,26 @@ impl User {
     }
 
     pub(crate) async fn join_external_cluster(&self, cluster: &Cluster) -> WorldResult {
-        let scheme = self.external_security.lock().scheme();
-        let endpoint = format!("{scheme}://{}:{CLIENT_PORT}", self.external_host());
+        let scheme = self.external_security.lock().url_scheme();
+        let endpoint = format!("{scheme}://{}:{CLIENT_PORT}", self.external_etcd_service_host());
         self.create_cluster(cluster, Some(json!({"join": {"endpoints": [endpoint]}}))).await
     }
 
     /// Sets the annotation that lets the operator remove the etcd members that it does not manage. First orphans their
     /// pods, so that their StatefulSet cannot recreate them.
-    pub(crate) async fn remove_external_members(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn approve_external_member_removal(&self, cluster: &str) -> WorldResult {
         self.orphan_external_members().await?;
-        self.set_requested_approval(cluster).await
+        self.approve_operator_request(cluster).await
     }
 
     /// Prepares the etcd members that the operator does not manage for the action that `annotation` approves.
     ///
     /// - Removal of these members: orphans their pods, so that nothing recreates the pods.
     /// - Quorum recovery or restore: deletes their pods.
-    pub(crate) async fn prepare_external_members(&self, annotation: &str) -> WorldResult {
+    pub(crate) async fn prepare_external_members_for_approval(
+        &self,
+        annotation: &str,
+    ) -> WorldResult {
         match annotation {
             _ if !self.endpoint.has_external_endpoint() => Ok(()),
             REMOVE_MEMBERS_ANNOTATION => self.orphan_external_members().await,
@@ -92,7 +95,7 @@ impl User {
 
     /// Adds external members to the cluster one at a time, each as a learner that is then promoted.
     pub(crate) async fn add_external_members(&self, cluster: &Cluster, size: u32) -> WorldResult {
-        self.issue_certificates_from_cluster(&cluster.name).await?;
+        self.issue_certificates_with_cluster_cas(&cluster.name).await?;
         for ordinal in 0..size {
             let url = self.external_peer_url(ordinal);
             let initial =
@@ -140,13 +143,16 @@ impl User {
         pods::list_member_pods(self.world.kube(), &self.namespace, EXTERNAL_ETCD_NAME, None).await
     }
 
-    pub(super) fn external_host(&self) -> String {
+    pub(super) fn external_etcd_service_host(&self) -> String {
         format!("{EXTERNAL_ETCD_NAME}.{}.svc.cluster.local", self.namespace)
     }
 
     fn external_peer_url(&self, ordinal: u32) -> String {
-        let scheme = self.external_security.lock().scheme();
-        format!("{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380", self.external_host())
+        let scheme = self.external_security.lock().url_scheme();
+        format!(
+            "{scheme}://{EXTERNAL_ETCD_NAME}-{ordinal}.{}:2380",
+            self.external_etcd_service_host()
+        )
     }
 
     fn external_etcd_command(
@@ -155,8 +161,8 @@ impl User {
         initial_cluster: &str,
         initial_cluster_state: &str,
     ) -> Vec<String> {
-        let host = format!("$(POD).{}", self.external_host());
-        let scheme = self.external_security.lock().scheme();
+        let host = format!("$(POD).{}", self.external_etcd_service_host());
+        let scheme = self.external_security.lock().url_scheme();
         let mut command = vec![
             "/usr/local/bin/etcd".to_owned(),
             "--name=$(POD)".to_owned(),
@@ -224,7 +230,8 @@ impl User {
             applied.context("apply the external members' manifest")?;
         }
         let secret = security.has_tls.then(|| CLIENT_SECRET_NAME.to_owned());
-        let endpoint = ClientEndpoint { host: self.external_host(), port: CLIENT_PORT, secret };
+        let endpoint =
+            ClientEndpoint { host: self.external_etcd_service_host(), port: CLIENT_PORT, secret };
         self.endpoint.set_external_endpoint(endpoint);
         Ok(())
     }

@@ -25,24 +25,24 @@ use super::{
 /// The Secret that `spec.bootstrap.join.secretRef` names.
 const JOIN_SECRET_NAME: &str = "elsewhere-join";
 /// The Secret that the external members mount.
-const MEMBER_SECRET_NAME: &str = "elsewhere-tls";
+const MEMBER_TLS_SECRET_NAME: &str = "elsewhere-tls";
 /// The Secret of the external cluster's clients.
 pub(super) const CLIENT_SECRET_NAME: &str = "elsewhere-client";
 
 const ROOT_PASSWORD: &str = "open sesame";
 
 /// Time for a restarted external member to start and to be counted as healthy by its peers.
-const MEMBER_RESTART_PERIOD: Duration = Duration::from_secs(15);
+const DELAY_BETWEEN_MEMBER_RESTARTS: Duration = Duration::from_secs(15);
 
 /// The TLS and password settings of the external etcd cluster (one that the operator does not manage).
 #[derive(Clone, Debug, Default)]
-pub(super) struct ExternalSecurity {
+pub(super) struct ExternalEtcdSecuritySettings {
     pub(super) has_tls: bool,
     has_password: bool,
 }
 
-impl ExternalSecurity {
-    pub(super) fn scheme(&self) -> &'static str {
+impl ExternalEtcdSecuritySettings {
+    pub(super) fn url_scheme(&self) -> &'static str {
         if self.has_tls { "https" } else { "http" }
     }
 
@@ -51,7 +51,7 @@ impl ExternalSecurity {
         if !self.has_tls {
             return;
         }
-        pod["volumes"] = json!([{"name": "tls", "secret": {"secretName": MEMBER_SECRET_NAME}}]);
+        pod["volumes"] = json!([{"name": "tls", "secret": {"secretName": MEMBER_TLS_SECRET_NAME}}]);
         let container = &mut pod["containers"][0];
         if let Some(mounts) = container["volumeMounts"].as_array_mut() {
             mounts.push(json!({"name": "tls", "mountPath": "/etc/etcd-tls"}));
@@ -100,7 +100,7 @@ impl User {
     }
 
     /// Issues certificates for new external members, signed by the CAs of `cluster`. Does nothing without TLS.
-    pub(super) async fn issue_certificates_from_cluster(&self, cluster: &str) -> WorldResult {
+    pub(super) async fn issue_certificates_with_cluster_cas(&self, cluster: &str) -> WorldResult {
         let object = self.read_cluster_json(cluster).await?.unwrap_or_default();
         if object["status"]["tls"]["peers"] != "Secure" {
             return Ok(());
@@ -117,7 +117,7 @@ impl User {
         client_ca: &CertKeyPair,
         peer_ca: &CertKeyPair,
     ) -> UserResult<CertKeyPair> {
-        let host = self.external_host();
+        let host = self.external_etcd_service_host();
         let names = [format!("*.{host}"), host];
         let issue = |ca: &CertKeyPair, names: &[String]| {
             let issued = ca.issue_server_certificate(names, self.now());
@@ -129,7 +129,7 @@ impl User {
             "ca.crt": client_ca.certificate, "server.crt": server.certificate, "server.key": server.key,
             "peer-ca.crt": peer_ca.certificate, "peer.crt": peer.certificate, "peer.key": peer.key,
         });
-        self.apply_secret(MEMBER_SECRET_NAME, data).await?;
+        self.apply_secret(MEMBER_TLS_SECRET_NAME, data).await?;
         let data = json!({"ca.crt": client_ca.certificate, "tls.crt": client.certificate, "tls.key": client.key});
         self.apply_secret(CLIENT_SECRET_NAME, data).await?;
         self.external_security.lock().has_tls = true;
@@ -137,7 +137,7 @@ impl User {
     }
 
     /// Enables authentication in the external etcd cluster, and puts the `root` password in the Secret for joining it.
-    pub(crate) async fn enable_external_password(&self) -> WorldResult {
+    pub(crate) async fn enable_external_etcd_password_auth(&self) -> WorldResult {
         self.endpoint.set_login(("root".to_owned(), ROOT_PASSWORD.to_owned()));
         self.retry_etcd_request(async |client| {
             if client.user_list().await?.users().is_empty() {
@@ -152,7 +152,7 @@ impl User {
             .await
     }
 
-    pub(crate) async fn withhold_peer_ca_key(&self) -> WorldResult {
+    pub(crate) async fn remove_join_secret_ca_key(&self) -> WorldResult {
         let patch = json!({"data": {"peer-ca.key": null}});
         let patched =
             merge_patch(&self.namespaced_dynamic_api(SECRETS), JOIN_SECRET_NAME, &patch).await;
@@ -163,15 +163,15 @@ impl User {
     pub(crate) async fn trust_cluster_peer_ca(&self, cluster: &str) -> WorldResult {
         let own = self.read_secret_text(JOIN_SECRET_NAME, "peer-ca.crt").await?;
         let added = self.read_secret_text(&format!("{cluster}-ca"), "peer.crt").await?;
-        self.apply_secret(MEMBER_SECRET_NAME, json!({"peer-ca.crt": own + &added})).await?;
+        self.apply_secret(MEMBER_TLS_SECRET_NAME, json!({"peer-ca.crt": own + &added})).await?;
         for (pod, _) in self.read_external_pods().await? {
             self.delete_object("pod", &pod.name).await?;
-            sleep(MEMBER_RESTART_PERIOD).await;
+            sleep(DELAY_BETWEEN_MEMBER_RESTARTS).await;
         }
         Ok(())
     }
 
-    pub(crate) async fn delete_join_settings(&self, cluster: &str) -> WorldResult {
+    pub(crate) async fn delete_join_spec_and_secret(&self, cluster: &str) -> WorldResult {
         self.patch_cluster(cluster, json!({"spec": {"bootstrap": null}})).await?;
         let secrets = self.namespaced_dynamic_api(SECRETS);
         let deleted = secrets.delete(JOIN_SECRET_NAME, &DeleteParams::default()).await;

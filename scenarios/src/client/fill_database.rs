@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 impl User {
     pub(crate) async fn fill_database(&self, cluster: &str, mebibytes: u32) -> WorldResult {
         let bytes = u64::from(mebibytes) << 20;
-        if self.set_simulated_filler(cluster, bytes).await? {
+        if self.set_simulated_extra_database_size(cluster, bytes).await? {
             return Ok(());
         }
         let mut client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
@@ -42,7 +42,7 @@ impl User {
     }
 
     pub(crate) async fn delete_filler_data(&self, cluster: &str) -> WorldResult {
-        if self.set_simulated_filler(cluster, 0).await? {
+        if self.set_simulated_extra_database_size(cluster, 0).await? {
             return Ok(());
         }
         let client = self.endpoint.open(0).await.map_err(WorldOperationError::etcd_request)?;
@@ -51,7 +51,11 @@ impl User {
 
     /// Makes the simulated database look `bytes` larger, without real writes. Pass 0 to undo this. Retries while no
     /// member accepts writes, such as during restarts. Returns `false` and does nothing if etcd is real.
-    async fn set_simulated_filler(&self, cluster: &str, bytes: u64) -> UserResult<bool> {
+    async fn set_simulated_extra_database_size(
+        &self,
+        cluster: &str,
+        bytes: u64,
+    ) -> UserResult<bool> {
         let Some(simulated) = self.world.pods() else { return Ok(false) };
         let grow = |pod: &str| simulated.runtime.grow_database(NAMESPACE, pod, bytes);
         let started = Instant::now();

@@ -29,7 +29,7 @@ impl User {
 
     /// Reads an EtcdCluster's pods and owned objects, such as its StatefulSet and Services. Returns their field values,
     /// keyed by object and JSON path.
-    pub(crate) async fn read_object_settings(
+    pub(crate) async fn read_owned_object_fields(
         &self,
         cluster: &Value,
     ) -> UserResult<FlattenedObjects> {
@@ -59,12 +59,12 @@ impl User {
     /// Whether the pod has etcd data. True if its member answers. In a simulation, also true if the pod is scheduled
     /// and its volume holds committed Raft entries.
     pub(crate) fn pod_has_etcd_data(&self, pod: &ObservedPod) -> bool {
-        !self.members_with_data(pod).is_empty()
+        !self.member_ids_with_data(pod).is_empty()
     }
 
     /// Returns the IDs of the etcd members that have data in `pod`. A member counts if it answers requests, or if the
     /// pod's simulated volumes hold committed Raft entries of that member.
-    pub(crate) fn members_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
+    pub(crate) fn member_ids_with_data(&self, pod: &ObservedPod) -> Vec<u64> {
         let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
         let pods = self.world.pods().filter(|_| !pod.node.is_empty());
         let disks = pods.into_iter().flat_map(|pods| pods.disks_of_pod(&victim));

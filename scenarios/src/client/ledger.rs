@@ -14,7 +14,7 @@ use simulator::clock::Clock;
 use super::User;
 use crate::oracles::ledger::{WriteId, WriteLedger};
 
-const LEDGER_KEY: &str = "scenarios/ledger";
+const LOST_WRITE_DETECTOR_KEY: &str = "scenarios/ledger";
 const LEDGER_WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
@@ -22,19 +22,23 @@ impl User {
     pub(crate) fn start_lost_write_detector(&self) -> Arc<Mutex<WriteLedger>> {
         let ledger = Arc::default();
         let (endpoint, clock) = (self.endpoint.clone(), self.world.clock());
-        self.world.spawn(Box::pin(run_ledger_writer(Arc::downgrade(&ledger), endpoint, clock)));
+        self.world.spawn(Box::pin(run_lost_write_detector(
+            Arc::downgrade(&ledger),
+            endpoint,
+            clock,
+        )));
         ledger
     }
 
     /// Whether a new client, using the current client Secret, can read from etcd.
     pub(crate) async fn can_new_client_read(&self) -> bool {
         self.endpoint.reload_secret();
-        let read = async |client: &mut Client| client.get(LEDGER_KEY, None).await;
+        let read = async |client: &mut Client| client.get(LOST_WRITE_DETECTOR_KEY, None).await;
         Connection::new(0).send_request(&*self.endpoint, read).await.is_ok()
     }
 }
 
-async fn run_ledger_writer(
+async fn run_lost_write_detector(
     ledger: Weak<Mutex<WriteLedger>>,
     endpoint: Arc<dyn Connector>,
     clock: Clock,
@@ -49,9 +53,10 @@ async fn run_ledger_writer(
                     let revision = response.header().map_or(0, |header| header.revision());
                     ledger.lock().acknowledge(id, revision);
                 }
-                Ok(response) => ledger
-                    .lock()
-                    .record_failed_compare(current_write_id(&response), clock.elapsed()),
+                Ok(response) => ledger.lock().record_failed_compare(
+                    write_id_from_failed_compare(&response),
+                    clock.elapsed(),
+                ),
                 // The outcome is unknown. The next comparison shows whether the write was applied.
                 Err(_) => {}
             }
@@ -62,14 +67,16 @@ async fn run_ledger_writer(
 
 fn compare_and_swap(expected: Option<WriteId>, id: WriteId) -> Txn {
     let compare = match expected {
-        Some(expected) => Compare::value(LEDGER_KEY, CompareOp::Equal, expected.to_string()),
-        None => Compare::version(LEDGER_KEY, CompareOp::Equal, 0),
+        Some(expected) => {
+            Compare::value(LOST_WRITE_DETECTOR_KEY, CompareOp::Equal, expected.to_string())
+        }
+        None => Compare::version(LOST_WRITE_DETECTOR_KEY, CompareOp::Equal, 0),
     };
-    let put = TxnOp::put(LEDGER_KEY, id.to_string(), None);
-    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(LEDGER_KEY, None)])
+    let put = TxnOp::put(LOST_WRITE_DETECTOR_KEY, id.to_string(), None);
+    Txn::new().when([compare]).and_then([put]).or_else([TxnOp::get(LOST_WRITE_DETECTOR_KEY, None)])
 }
 
-fn current_write_id(response: &TxnResponse) -> Option<WriteId> {
+fn write_id_from_failed_compare(response: &TxnResponse) -> Option<WriteId> {
     let TxnOpResponse::Get(found) = response.op_responses().pop()? else { return None };
     found.kvs().first()?.value_str().ok()?.parse().ok()
 }

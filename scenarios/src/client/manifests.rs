@@ -53,12 +53,12 @@ impl User {
     ) -> WorldResult {
         let mut manifest = json!(self.cluster_manifest(cluster)?);
         json_patch::merge(&mut manifest["spec"], patch.value());
-        super::cluster::raise_quota_for_join(&mut manifest["spec"]);
+        super::cluster::raise_backend_quota_if_joining(&mut manifest["spec"]);
         self.server_side_apply(&cluster.name, &YamlFlowMapping::from(manifest)).await
     }
 
     pub(crate) async fn patch_spec(&self, cluster: &str, patch: &YamlFlowMapping) -> WorldResult {
-        let patch = self.expand_yaml(cluster, patch).await?;
+        let patch = self.expand_yaml_placeholders(cluster, patch).await?;
         self.patch_cluster(cluster, json!({"spec": patch.value()})).await
     }
 
@@ -83,7 +83,7 @@ impl User {
 
     /// Performs a forced server-side apply, sending the YAML text without converting it to JSON.
     async fn server_side_apply(&self, cluster: &str, manifest: &YamlFlowMapping) -> WorldResult {
-        let manifest = self.expand_yaml(cluster, manifest).await?;
+        let manifest = self.expand_yaml_placeholders(cluster, manifest).await?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let object = manifest.value();
         let (name, kind) = (text(&object["metadata"]["name"]), text(&object["kind"]));
@@ -164,7 +164,7 @@ impl User {
             .context("fill in a `${...}` placeholder in the scenario")
     }
 
-    async fn expand_yaml(
+    async fn expand_yaml_placeholders(
         &self,
         cluster: &str,
         yaml: &YamlFlowMapping,

@@ -56,7 +56,7 @@ use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
 
 use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
-use crate::oracles::advice::SimulatedUser;
+use crate::oracles::advice::RecommendedCommandScheduler;
 
 /// Names that identify the PVCs which do not belong to the cluster under test. Used by the cleanup after a run.
 ///
@@ -75,7 +75,7 @@ pub struct User {
     members: MemberClients,
     cache: Mutex<ClusterCache>,
     external_cache: Mutex<ClusterCache>,
-    external_security: Mutex<external_security::ExternalSecurity>,
+    external_security: Mutex<external_security::ExternalEtcdSecuritySettings>,
     endpoint: Arc<EtcdEndpointConnector>,
     faults: Arc<FaultInjector>,
     last_observed: Mutex<Option<String>>,
@@ -95,7 +95,7 @@ pub struct User {
     pub(crate) has_neighbours: Mutex<bool>,
     has_hanging_endpoint: Mutex<bool>,
     placeholders: Mutex<manifests::LastPlaceholderValues>,
-    advice: Mutex<SimulatedUser>,
+    advice: Mutex<RecommendedCommandScheduler>,
 }
 
 impl User {

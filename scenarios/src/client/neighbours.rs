@@ -60,14 +60,14 @@ impl User {
         }
         for number in 0..count {
             let suffix = format!("hanging-{number}");
-            self.create_neighbour(cluster, &suffix, join_patch(HANGING_HOST)).await?;
+            self.create_neighbour(cluster, &suffix, bootstrap_join_patch(HANGING_HOST)).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn create_joining_neighbour(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn create_neighbour_joining_cluster(&self, cluster: &Cluster) -> WorldResult {
         let service = format!("{}-client.{}.svc.cluster.local", cluster.name, self.namespace);
-        self.create_neighbour(cluster, "joining", join_patch(&service)).await
+        self.create_neighbour(cluster, "joining", bootstrap_join_patch(&service)).await
     }
 
     fn simulated_kubernetes_or_error(&self) -> UserResult<&Kubernetes> {
@@ -111,7 +111,7 @@ impl User {
     }
 }
 
-fn join_patch(host: &str) -> Value {
+fn bootstrap_join_patch(host: &str) -> Value {
     json!({"bootstrap": {"join": {"endpoints": [format!("http://{host}:{CLIENT_PORT}")]}}})
 }
 

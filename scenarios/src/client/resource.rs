@@ -26,7 +26,7 @@ impl User {
         let mut resource = self.cluster_manifest(cluster)?;
         if let Some(bootstrap) = bootstrap {
             resource.data["spec"]["bootstrap"] = bootstrap;
-            super::cluster::raise_quota_for_join(&mut resource.data["spec"]);
+            super::cluster::raise_backend_quota_if_joining(&mut resource.data["spec"]);
             self.external_security.lock().add_to_join_spec(&mut resource.data["spec"]);
         }
         let created = self.clusters_api().create(&PostParams::default(), &resource).await;
@@ -51,7 +51,7 @@ impl User {
 
     /// Re-applies the cluster's original manifest, as `kubectl apply --force` or a GitOps tool would. If the API server
     /// rejects the update as invalid, deletes the EtcdCluster and creates it again.
-    pub(crate) async fn force_apply_original(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn force_apply_original_manifest(&self, cluster: &Cluster) -> WorldResult {
         force_apply(&self.clusters_api(), &self.cluster_manifest(cluster)?).await
     }
 

@@ -15,7 +15,7 @@ use super::{
 
 /// A key that is written with a long lease, to check that a restore preserves leases.
 const LEASED_KEY: &str = "scenarios/leased";
-const TRANSACTION_KEYS: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
+const KEYS_WRITTEN_IN_ONE_TXN: [&str; 2] = ["scenarios/together/b", "scenarios/together/a"];
 const LEASE_TTL_SECS: i64 = 36_000;
 
 /// How long the test allows for a write to reach the continuous backup. The test cannot rely on the status instead: the
@@ -91,7 +91,7 @@ impl User {
             let lease = client.lease_grant(LEASE_TTL_SECS, None).await?.id();
             client.put(LEASED_KEY, "a", Some(PutOptions::new().with_lease(lease))).await?;
             let put = |key| TxnOp::put(key, "a", None);
-            client.txn(Txn::new().and_then(TRANSACTION_KEYS.map(put))).await?;
+            client.txn(Txn::new().and_then(KEYS_WRITTEN_IN_ONE_TXN.map(put))).await?;
             let all = client.get("", Some(GetOptions::new().with_all_keys())).await?;
             let keys = all.kvs().iter().map(|kv| (kv.key().to_vec(), kv.into())).collect();
             let revision = all.header().map(|it| it.revision()).unwrap_or_default();

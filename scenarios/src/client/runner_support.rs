@@ -114,7 +114,7 @@ impl User {
     }
 
     /// Describes each user-owned object that was modified or deleted.
-    pub(crate) async fn check_user_objects(&self) -> UserResult<Vec<String>> {
+    pub(crate) async fn describe_changed_user_objects(&self) -> UserResult<Vec<String>> {
         let created = self.user_objects.lock().clone();
         let mut changes = Vec::new();
         for object in &created {
@@ -164,7 +164,7 @@ impl User {
     /// Kubernetes is simulated.
     pub(crate) fn object_create_delete_counts(&self) -> BTreeMap<String, CreateDeleteCounts> {
         let Some(kubernetes) = self.world.kubernetes() else { return BTreeMap::new() };
-        kubernetes.with_api_server_state(|api| api.churn_counts().clone())
+        kubernetes.with_api_server_state(|api| api.create_delete_counts().clone())
     }
 
     /// Returns how often the operator's calls hit each case that fuzzing should cover, such as a stale read.

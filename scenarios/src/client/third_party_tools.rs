@@ -99,7 +99,7 @@ impl User {
                 pods.filter_map(|pod| pod.ok().map(Arc::new)).collect()
             }
         };
-        let strays = pods.iter().filter(|pod| is_selected_non_member(pod, cluster));
+        let strays = pods.iter().filter(|pod| is_non_member_behind_service(pod, cluster));
         let names = strays.filter_map(|pod| pod["metadata"]["name"].as_str());
         Ok(names.map(|name| ForbiddenBehavior::Stray(name.to_owned())).collect())
     }
@@ -119,7 +119,7 @@ fn copy_without_server_fields(object: &DynamicObject) -> Result<DynamicObject, s
     }))
 }
 
-fn is_selected_non_member(pod: &Value, cluster: &str) -> bool {
+fn is_non_member_behind_service(pod: &Value, cluster: &str) -> bool {
     let name = pod["metadata"]["name"].as_str().unwrap_or_default();
     let ordinal = name.strip_prefix(cluster).and_then(|it| it.strip_prefix('-'));
     let is_member = ordinal.is_some_and(|it| it.parse::<u32>().is_ok());
@@ -141,9 +141,9 @@ mod tests {
                 "status": {"conditions": [{"type": "Ready", "status": "True"}]},
             })
         };
-        assert!(!is_selected_non_member(&pod("demo-0", "yes"), "demo"));
-        assert!(is_selected_non_member(&pod("demo-drill-0", "yes"), "demo"));
-        assert!(!is_selected_non_member(&pod("demo-drill-0", "no"), "demo"));
+        assert!(!is_non_member_behind_service(&pod("demo-0", "yes"), "demo"));
+        assert!(is_non_member_behind_service(&pod("demo-drill-0", "yes"), "demo"));
+        assert!(!is_non_member_behind_service(&pod("demo-drill-0", "no"), "demo"));
     }
 
     #[test]

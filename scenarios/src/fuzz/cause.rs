@@ -6,7 +6,7 @@ use chaos::Violation;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    oracles::{durability::KEEPS_SAVED_WRITES_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
+    oracles::{durability::NO_AVOIDABLE_LOSS_INVARIANT, spec::VALID_SPEC_ACCEPTED_INVARIANT},
     report::{
         Verdict,
         log_capture::{LoggedPlan, NO_ERROR_LOGGED_INVARIANT},
@@ -18,12 +18,12 @@ use crate::{
 const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
 /// Invariants that several unrelated bugs can violate. Their failures are also grouped by the violation's message.
-const INVARIANTS_GROUPED_BY_EVIDENCE: &[&str] =
-    &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, KEEPS_SAVED_WRITES_INVARIANT];
+const INVARIANTS_GROUPED_BY_MESSAGE: &[&str] =
+    &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, NO_AVOIDABLE_LOSS_INVARIANT];
 
 /// How many words of a failure's message are compared to group similar failures. Later words are only details, such as
 /// lists of objects.
-const MAX_MESSAGE_WORDS: usize = 24;
+const MAX_MESSAGE_WORDS_COMPARED: usize = 24;
 
 /// The key for grouping failed runs. Two failures with equal causes count as one bug.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,11 +40,11 @@ pub struct FailureCause {
 
 impl FailureCause {
     /// Derives the cause of a failed run. This is the only place that decides whether two failures are the same bug.
-    pub(super) fn from_outcome(outcome: &RunOutcome, context: &FailureContext) -> Self {
+    pub(super) fn from_outcome(outcome: &RunOutcome, context: &OperatorActivityLog) -> Self {
         let verdict = outcome.verdict.to_string();
         if let Some(violation) = outcome.violations.first() {
             let mut what = violation.invariant.to_owned();
-            if INVARIANTS_GROUPED_BY_EVIDENCE.contains(&violation.invariant) {
+            if INVARIANTS_GROUPED_BY_MESSAGE.contains(&violation.invariant) {
                 what = format!("{what}: {}", normalize_message(&violation.evidence));
             }
             let offending = context.offending_call(violation);
@@ -82,16 +82,16 @@ fn normalize_message(message: &str) -> String {
     let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
     let mut words: Vec<&str> = words.map(|word| if has_digit(word) { "#" } else { word }).collect();
     words.dedup();
-    words.truncate(MAX_MESSAGE_WORDS);
+    words.truncate(MAX_MESSAGE_WORDS_COMPARED);
     words.join(" ")
 }
 
 /// What the operator did during a run: planner decisions and destructive calls. Input to
 /// [`FailureCause::from_outcome`].
 #[derive(Debug, Default)]
-pub(super) struct FailureContext {
+pub(super) struct OperatorActivityLog {
     cluster: String,
-    calls: Vec<AttributedDestructiveCall>,
+    calls: Vec<DestructiveCallWithRule>,
     /// The planner's current action or reason for waiting, with the rule that chose it. `None` if the planner is idle.
     step: Option<PlannerActivity>,
     /// How long the operator's planner has spent on each action or reason for waiting. Cleared whenever the planner
@@ -105,7 +105,7 @@ type PlannerActivity = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
 #[derive(Debug)]
-struct AttributedDestructiveCall {
+struct DestructiveCallWithRule {
     seen_at: Duration,
     /// The request as it appears in violation messages, such as `DELETE pods demo-1`.
     text: String,
@@ -113,7 +113,7 @@ struct AttributedDestructiveCall {
     rule: Option<String>,
 }
 
-impl FailureContext {
+impl OperatorActivityLog {
     pub(super) fn for_cluster(name: &str) -> Self {
         Self { cluster: name.to_owned(), ..Self::default() }
     }
@@ -142,7 +142,7 @@ impl FailureContext {
         }
     }
 
-    fn offending_call(&self, violation: &Violation) -> Option<&AttributedDestructiveCall> {
+    fn offending_call(&self, violation: &Violation) -> Option<&DestructiveCallWithRule> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }
@@ -163,13 +163,13 @@ impl FailureContext {
 fn attribute_call_to_rule(
     request_text: &str,
     snapshot: &ClusterSnapshot,
-) -> AttributedDestructiveCall {
+) -> DestructiveCallWithRule {
     // `DELETE pods demo-1` starts with an HTTP method and a resource, `MemberRemove 8e9f` with an RPC.
     let words: Vec<&str> = request_text.split(' ').collect();
     let is_http = words[0].chars().all(|letter| letter.is_ascii_uppercase());
     let request = words[..words.len().min(if is_http { 2 } else { 1 })].join(" ");
     let plan = snapshot.plans.plans_causing(&request).pop();
-    AttributedDestructiveCall {
+    DestructiveCallWithRule {
         seen_at: snapshot.at,
         text: request_text.to_owned(),
         kind: plan.and_then(|plan| plan.action.clone()).unwrap_or(request),
@@ -182,9 +182,9 @@ mod tests {
     use super::*;
     use crate::report::{log_capture::LoggedPlans, run::RunOutcomeWithTrace};
 
-    /// Builds a `FailureContext` from `(second, plan, destructive call)` observations.
-    fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> FailureContext {
-        let mut context = FailureContext::for_cluster("demo");
+    /// Builds a `OperatorActivityLog` from `(second, plan, destructive call)` observations.
+    fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> OperatorActivityLog {
+        let mut context = OperatorActivityLog::for_cluster("demo");
         for (second, plan, call) in observations {
             context.record_run_event(&RunEvent::Looked(Box::new(ClusterSnapshot {
                 at: Duration::from_secs(*second),
@@ -204,7 +204,7 @@ mod tests {
     fn violation_cause(
         invariant: &'static str,
         evidence: &str,
-        context: &FailureContext,
+        context: &OperatorActivityLog,
     ) -> FailureCause {
         let at = Duration::from_secs(9);
         let violations = vec![Violation { invariant, at, evidence: evidence.to_owned() }];
@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn different_errors_in_the_log_of_the_operator_are_different_causes() {
         let cause = |evidence| {
-            violation_cause(NO_ERROR_LOGGED_INVARIANT, evidence, &FailureContext::default())
+            violation_cause(NO_ERROR_LOGGED_INVARIANT, evidence, &OperatorActivityLog::default())
         };
         assert_eq!(cause("demo-1 is removed twice"), cause("demo-2 is removed twice"));
         assert_ne!(cause("demo-1 is removed twice"), cause("demo-1 has no claim"));

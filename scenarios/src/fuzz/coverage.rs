@@ -9,7 +9,7 @@ use crate::report::log_capture::LoggedPlan;
 
 /// Variants of the operator's `Waiting` enum that no generated scenario can trigger, each with an explanation.
 /// `--require-coverage` does not require these variants to be reached.
-const EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
+const COVERAGE_EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
     ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
     (
         "LearnerBehind",
@@ -76,7 +76,7 @@ impl PlannerCoverage {
                 "waiting reasons",
                 Waiting::NAMES,
                 waiting,
-                EXEMPT_WAITING_REASONS,
+                COVERAGE_EXEMPT_WAITING_REASONS,
             ),
         ]
     }
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn every_exemption_names_a_waiting_reason() {
-        for (name, _) in EXEMPT_WAITING_REASONS {
+        for (name, _) in COVERAGE_EXEMPT_WAITING_REASONS {
             assert!(Waiting::NAMES.contains(name), "{name}");
         }
     }

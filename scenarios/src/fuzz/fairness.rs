@@ -38,7 +38,7 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
 /// For example, an expectation that the status reports an error makes no sense without the edit that causes the error.
 /// The shrinker cannot tell which action is the cause. So it must keep all actions since the previous `expect N
 /// members`, and leave `N` unchanged.
-pub(super) fn keeps_actions_for_expectations(larger: &Scenario, smaller: &Scenario) -> bool {
+pub(super) fn preserves_expectation_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
 }

@@ -114,7 +114,7 @@ impl<'a> FaultInjectionTracker<'a> {
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
             let Instruction::Do(Action::Strike(scheduled)) = line else { continue };
             if self.take_matching_injection(scheduled, step)
-                && consume_operator_kill(scheduled, &mut kills)
+                && confirm_operator_kill_happened(scheduled, &mut kills)
             {
                 landings.landed += 1;
             } else if self.was_due(scheduled, index) {
@@ -153,7 +153,10 @@ impl<'a> FaultInjectionTracker<'a> {
 /// Checks that a fault which should kill the operator during an API call really did so. Other faults always pass.
 ///
 /// `kills` counts the observed kills. A match decrements its count, so that one kill cannot confirm two faults.
-fn consume_operator_kill(scheduled: &ScheduledFault, kills: &mut BTreeMap<String, u64>) -> bool {
+fn confirm_operator_kill_happened(
+    scheduled: &ScheduledFault,
+    kills: &mut BTreeMap<String, u64>,
+) -> bool {
     let fault = &scheduled.fault;
     let situation = fault.trigger_call().and_then(|(_, call)| (fault.definition().meets)(call));
     let Some(situation) = situation else { return true };

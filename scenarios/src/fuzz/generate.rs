@@ -47,7 +47,7 @@ const TLS_PROBABILITY: f64 = 0.15;
 const TLS_SWITCH_PROBABILITY: f64 = 0.1;
 
 /// The probability that a ResourceQuota or LimitRange temporarily rejects all new pods or PVCs.
-const ADMISSION_BLOCK_PROBABILITY: f64 = 0.15;
+const QUOTA_OR_LIMIT_RANGE_PROBABILITY: f64 = 0.15;
 
 /// The probability of a step in which the user makes a mistake while no fault is active.
 const USER_ERROR_PROBABILITY: f64 = 0.06;
@@ -57,7 +57,7 @@ const SCHEDULED_BACKUP_PROBABILITY: f64 = 0.03;
 
 /// The probability that a service mesh injects a sidecar into every pod.
 const SERVICE_MESH_PROBABILITY: f64 = 0.05;
-const POD_OWNER_POLICY_PROBABILITY: f64 = 0.1;
+const REJECT_UNOWNED_PODS_PROBABILITY: f64 = 0.1;
 
 const ETCD_3_5: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 21 };
 const ETCD_3_6: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 16 };
@@ -96,7 +96,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     if is_about(SideActivity::Tenant) {
         side_activity::add_etcd_user(&mut steps, &mut seed.stream("tenant"));
     }
-    if happens("rules", ADMISSION_BLOCK_PROBABILITY) {
+    if happens("rules", QUOTA_OR_LIMIT_RANGE_PROBABILITY) {
         side_activity::add_quota_or_limit_range(&mut steps, &mut seed.stream("which rule"));
     }
     let drills = is_about(SideActivity::Drills)
@@ -180,7 +180,7 @@ pub(super) fn random_kubernetes_setup(seed: Seed, needs_shared_volumes: bool) ->
     let places = ClusterTopology { volumes, control_plane };
     let installed = AdmissionAddOns {
         mesh: random.random_bool(SERVICE_MESH_PROBABILITY),
-        owned_pods_only: random.random_bool(POD_OWNER_POLICY_PROBABILITY),
+        owned_pods_only: random.random_bool(REJECT_UNOWNED_PODS_PROBABILITY),
     };
     KubernetesSetup { places, installed, own: vec![], environment: Default::default() }
 }

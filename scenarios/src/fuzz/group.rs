@@ -40,7 +40,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
         let group =
             groups.entry(cause).or_insert(FailureGroup { cause, seeds: vec![], example: found });
         group.seeds.push(found.attempt.seed);
-        if example_sort_key(found) < example_sort_key(group.example) {
+        if example_failure_rank(found) < example_failure_rank(group.example) {
             group.example = found;
         }
     }
@@ -50,7 +50,7 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
 
 /// Ranks the failures of a group; the lowest becomes the group's example in reports. Failures that were shrunk or saved
 /// earlier come first. Ties go to the shorter scenario, then the lower seed.
-fn example_sort_key(failure: &FuzzFailure) -> (bool, usize, u64) {
+fn example_failure_rank(failure: &FuzzFailure) -> (bool, usize, u64) {
     (!failure.is_saved && failure.tried == 0, failure.lines, failure.attempt.seed)
 }
 

@@ -50,7 +50,7 @@ use simulator::kubernetes::api::CreateDeleteCounts;
 
 pub use self::campaign_id::{BUILD_VERSION, Shard};
 use self::{
-    cause::{FailureCause, FailureContext},
+    cause::{FailureCause, OperatorActivityLog},
     coverage::PlannerCoverage,
 };
 pub use crate::compat::fuzz::*;
@@ -161,7 +161,7 @@ pub fn run_with_listener(
     let request =
         RunRequest { planted, ends_when_broken: true, ..RunRequest::new(scenario.clone(), seed) };
     let (mut writes, mut steps) = (0, Vec::new());
-    let mut context = FailureContext::for_cluster(&scenario.cluster.name);
+    let mut context = OperatorActivityLog::for_cluster(&scenario.cluster.name);
     let (mut coverage, mut faults) =
         (PlannerCoverage::default(), FaultInjectionTracker::new(scenario));
     let mut record = |event| {

@@ -13,17 +13,17 @@ use crate::{
         Action, Instruction, Scenario,
         actions::{
             DataEffect,
-            generic::ANNOTATE,
+            generic::ANNOTATE_CLUSTER,
             neighbours::{
-                CREATE_BROKEN_NEIGHBOURS, CREATE_HANGING_NEIGHBOURS, CREATE_JOINING_NEIGHBOUR,
-                CREATE_NESTED_SPEC_NEIGHBOUR,
+                ATTEMPT_JOIN_FROM_OTHER_NAMESPACE, CREATE_CLUSTERS_WITH_HANGING_JOIN,
+                CREATE_DEEPLY_NESTED_CLUSTER_SPEC, CREATE_INVALID_NEIGHBOUR_CLUSTERS,
             },
         },
         slot::SlotValue,
     },
 };
 
-const NEIGHBOURS_PROBABILITY: f64 = 0.05;
+const NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
 
 /// How many extra EtcdClusters try to join an unresponsive endpoint. They are few and have small specs, because each
 /// one costs CPU time for the whole run.
@@ -33,20 +33,23 @@ const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
-    if !random.random_bool(NEIGHBOURS_PROBABILITY)
+    if !random.random_bool(NEIGHBOUR_CLUSTERS_PROBABILITY)
         || scenario.instructions().any(installs_older_crd)
     {
         return scenario;
     }
     let lines = match random.random_range(0..4) {
-        0 => vec![CREATE_BROKEN_NEIGHBOURS.to_instruction()],
-        1 => vec![CREATE_NESTED_SPEC_NEIGHBOUR.to_instruction()],
+        0 => vec![CREATE_INVALID_NEIGHBOUR_CLUSTERS.to_instruction()],
+        1 => vec![CREATE_DEEPLY_NESTED_CLUSTER_SPEC.to_instruction()],
         // The members of a deleted cluster have no EtcdCluster that could withhold its consent.
         2 if !scenario.instructions().any(deletes_cluster) => {
             join_attempt_instructions(scenario.unscripted, &mut random)
         }
         _ => {
-            vec![CREATE_HANGING_NEIGHBOURS.with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)])]
+            vec![
+                CREATE_CLUSTERS_WITH_HANGING_JOIN
+                    .to_instruction_with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)]),
+            ]
         }
     };
     if let Some(first) = scenario.steps.first_mut() {
@@ -62,9 +65,9 @@ fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));
     let consent = row.and_then(|row| row.valid.choose(random)).map(|value| {
         let key = SlotValue::Text(ALLOW_JOIN_ANNOTATION.to_owned());
-        ANNOTATE.with_args([key, SlotValue::Quoted(value.clone())])
+        ANNOTATE_CLUSTER.to_instruction_with_args([key, SlotValue::Quoted(value.clone())])
     });
-    consent.into_iter().chain([CREATE_JOINING_NEIGHBOUR.to_instruction()]).collect()
+    consent.into_iter().chain([ATTEMPT_JOIN_FROM_OTHER_NAMESPACE.to_instruction()]).collect()
 }
 
 fn installs_older_crd(line: &Instruction) -> bool {

@@ -28,8 +28,7 @@ pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, observed) =
-        (normalize_object_counts(baseline), normalize_object_counts(observed));
+    let (baseline, observed) = (sum_by_masked_name(baseline), sum_by_masked_name(observed));
     let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
     let mut more = Vec::new();
     for (object, churn) in observed {
@@ -50,7 +49,7 @@ pub fn churn_above_baseline(
     more
 }
 
-fn normalize_object_counts(churn: &ChurnCounts) -> ChurnCounts {
+fn sum_by_masked_name(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = COMPARED_RESOURCE_KINDS.contains(&kind);

@@ -68,7 +68,9 @@ pub struct FailedScenario {
 
 impl SuiteResult {
     pub(crate) fn from_reports(reports: &[Report]) -> Self {
-        let failed = reports.iter().filter(|report| report.effective_verdict() != Verdict::Pass);
+        let failed = reports
+            .iter()
+            .filter(|report| report.verdict_ignoring_known_failure() != Verdict::Pass);
         let failed = failed.map(|report| FailedScenario {
             scenario: report.subject.scenario.clone(),
             seed: report.subject.seed,

@@ -62,7 +62,7 @@ impl Shrinker<'_> {
         }
         let makes_sense = parse(&candidate.to_string()).is_ok_and(|read| read == candidate);
         let is_fair = fairness::check_passable(&candidate).is_ok()
-            && fairness::keeps_actions_for_expectations(&self.best, &candidate);
+            && fairness::preserves_expectation_preconditions(&self.best, &candidate);
         if !makes_sense || !is_fair {
             return false;
         }
@@ -85,7 +85,7 @@ impl Shrinker<'_> {
     /// These come first in shrinking, because they make all later runs faster.
     fn try_large_reductions(&mut self) {
         for step in (1..self.best.steps.len()).rev() {
-            if self.try_edit(|scenario| collapse_steps_before(scenario, step)) {
+            if self.try_edit(|scenario| replace_leading_steps_with_creation(scenario, step)) {
                 break;
             }
         }
@@ -152,7 +152,7 @@ impl Shrinker<'_> {
 
 /// Replaces all steps before index `step` with one step that creates the cluster. The cluster starts at the size and
 /// version that the replaced steps ended with. Later instructions that become invalid are removed.
-fn collapse_steps_before(scenario: &mut Scenario, step: usize) {
+fn replace_leading_steps_with_creation(scenario: &mut Scenario, step: usize) {
     let initial_state =
         |it: &Scenario| ScenarioState::new(&it.cluster, it.traffic.is_some(), &it.surroundings.own);
     let mut state = initial_state(scenario);

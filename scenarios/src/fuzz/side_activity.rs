@@ -15,8 +15,8 @@ use crate::scenario::{
         cluster::{DISABLE_TLS, PREFER_TLS, REQUIRE_TLS},
         data::{ENABLE_CONTINUOUS_BACKUP, RECORD_RESTORE_TARGET, SCHEDULE_BACKUPS},
         external::{
-            CREATE_ETCD_USER, CREATE_SECOND_CLUSTER, CREATE_USER_OBJECT, DELETE_ETCD_USER,
-            DELETE_USER_OBJECT, REPLACE_ISSUER_CA, SCALE_SECOND_CLUSTER, USE_ISSUER,
+            CREATE_ETCD_USER, CREATE_SECOND_CLUSTER, CREATE_UNMANAGED_OBJECT, DELETE_ETCD_USER,
+            DELETE_UNMANAGED_OBJECT, REPLACE_ISSUER_CA, SCALE_SECOND_CLUSTER, USE_ISSUER,
         },
         maintenance::{APPROVE_RESTARTS, PAUSE, REQUIRE_RESTART_APPROVAL, RESTART_ALL, RESUME},
         manual_changes::CREATE_USER_SERVICE,
@@ -32,19 +32,19 @@ pub(super) enum SideActivity {
 }
 
 /// The probability that a TLS change switches to certificates issued by cert-manager.
-const CERT_MANAGER_PROBABILITY: f64 = 0.3;
+const SWITCH_TO_CERT_MANAGER_PROBABILITY: f64 = 0.3;
 
 /// The probability that the user pauses reconciliation while faults are active.
 const PAUSE_PROBABILITY: f64 = 0.04;
-const HOLD_RESTARTS_PROBABILITY: f64 = 0.04;
-const RESTART_ALL_PROBABILITY: f64 = 0.04;
+const REQUIRE_RESTART_APPROVAL_PROBABILITY: f64 = 0.04;
+const RESTART_ALL_MEMBERS_PROBABILITY: f64 = 0.04;
 
 /// The probability that a scenario with scheduled backups also enables continuous backup. In that case, the operator's
 /// restore tests replay the archived writes on top of the snapshot.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
 /// Milliseconds allowed for a restore test to pass. CrashLoopBackOff can delay a pod by up to five minutes.
-const DRILL_TIMEOUT_MS: u64 = 600_000;
+const RESTORE_TEST_TIMEOUT_MS: u64 = 600_000;
 
 /// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's
 /// faults. The first and last steps are never picked. Returns the step and the index of that instruction.
@@ -75,7 +75,7 @@ pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mu
     let Some(((step, healed), mode)) = chosen.zip(mode) else { return };
     let Some(before) = last_wait_before_heal(step, healed) else { return };
     let at = random.random_range(0..=before);
-    if !random.random_bool(CERT_MANAGER_PROBABILITY) {
+    if !random.random_bool(SWITCH_TO_CERT_MANAGER_PROBABILITY) {
         return step.instructions.insert(at, mode.to_instruction());
     }
     if random.random_bool(0.5) {
@@ -94,11 +94,11 @@ pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mu
 /// Occasionally makes the user do one of three things in a random step: pause the cluster, require approval for
 /// restarts, or restart all members. The user resumes or approves just before the step's faults are healed.
 pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut SmallRng) {
-    let pause_or_hold = PAUSE_PROBABILITY + HOLD_RESTARTS_PROBABILITY;
+    let pause_or_hold = PAUSE_PROBABILITY + REQUIRE_RESTART_APPROVAL_PROBABILITY;
     let (first, last) = match random.random::<f64>() {
         it if it < PAUSE_PROBABILITY => (&PAUSE, Some(&RESUME)),
         it if it < pause_or_hold => (&REQUIRE_RESTART_APPROVAL, Some(&APPROVE_RESTARTS)),
-        it if it < pause_or_hold + RESTART_ALL_PROBABILITY => (&RESTART_ALL, None),
+        it if it < pause_or_hold + RESTART_ALL_MEMBERS_PROBABILITY => (&RESTART_ALL, None),
         _ => return,
     };
     let chosen = pick_step_with_faults(steps, random, is_random_change_step);
@@ -117,22 +117,23 @@ pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng
     let kind = if random.random_bool(0.5) { ResourceQuota } else { LimitRange };
     let rule = [SlotValue::Kind(kind), SlotValue::Text("of-the-house".to_owned())];
     let at = random.random_range(0..=healed);
-    step.instructions.insert(healed, DELETE_USER_OBJECT.with_args(rule.clone()));
-    step.instructions.insert(at, CREATE_USER_OBJECT.with_args(rule));
+    step.instructions
+        .insert(healed, DELETE_UNMANAGED_OBJECT.to_instruction_with_args(rule.clone()));
+    step.instructions.insert(at, CREATE_UNMANAGED_OBJECT.to_instruction_with_args(rule));
 }
 
 /// Turns on scheduled backups in a random step with faults, then expects two restore tests to pass. Each test restores
 /// a backup into a temporary cluster. Also adds a user-defined Service, which must not route clients to that cluster.
 pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut SmallRng) {
-    let spans = [120_000, 10_000, DRILL_TIMEOUT_MS].map(Span::from_millis);
+    let spans = [120_000, 10_000, RESTORE_TEST_TIMEOUT_MS].map(Span::from_millis);
     let [Some(every), Some(stored), Some(within)] = spans else { return };
     // Other steps delete the cluster or depend on a specific backup.
     let fits = |step: &Step| is_random_change_step(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
-    let schedule = SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]);
+    let schedule = SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]);
     let mut before = vec![CREATE_USER_SERVICE.to_instruction(), schedule];
     if random.random_bool(CONTINUOUS_BACKUP_PROBABILITY) {
-        before.push(ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(stored)]));
+        before.push(ENABLE_CONTINUOUS_BACKUP.to_instruction_with_args([SlotValue::Span(stored)]));
     }
     step.instructions.splice(0..0, before);
     // The second drill checks that the first one cleaned up, and runs with an older backup in the store.
@@ -173,17 +174,21 @@ pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
 /// Adds a second EtcdCluster that exists from the first step and is scaled up while the main cluster has faults.
 pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
     let [create, _, .., _] = steps else { return };
-    expect_second_cluster(create, 1);
-    create.instructions.insert(0, CREATE_SECOND_CLUSTER.with_args([SlotValue::Number(1)]));
+    insert_second_cluster_expectation(create, 1);
+    create
+        .instructions
+        .insert(0, CREATE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(1)]));
     let Some((change, _)) = pick_step_with_faults(steps, random, |_| true) else { return };
-    let Some(healed) = expect_second_cluster(change, 2) else { return };
+    let Some(healed) = insert_second_cluster_expectation(change, 2) else { return };
     let at = random.random_range(0..=healed);
-    change.instructions.insert(at, SCALE_SECOND_CLUSTER.with_args([SlotValue::Number(2)]));
+    change
+        .instructions
+        .insert(at, SCALE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(2)]));
 }
 
 /// Inserts an expectation that the second cluster has `member_count` members. Returns the index of the step's `heal
 /// everything` instruction, or `None` if there is none.
-fn expect_second_cluster(step: &mut Step, member_count: u32) -> Option<usize> {
+fn insert_second_cluster_expectation(step: &mut Step, member_count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;
     let expected = Instruction::Expect(Expectation::Beside { count: member_count, within });

@@ -37,14 +37,14 @@ fn is_coverage_target(fault: &Fault, circumstance: ClusterStateAtFault) -> bool 
 
 #[cfg(test)]
 mod tests {
-    use chaos::{targeting::CallTiming, world::operator_kill_coverage_key};
+    use chaos::{targeting::OperatorKillTiming, world::operator_kill_coverage_key};
 
     use super::*;
 
     #[test]
     fn targets_include_operator_kills_but_no_member_faults_without_a_cluster() {
         let all = coverage_targets(&Fault::one_of_each_kind());
-        for timing in [CallTiming::Before, CallTiming::After] {
+        for timing in [OperatorKillTiming::Before, OperatorKillTiming::After] {
             assert!(all.contains(&operator_kill_coverage_key(timing, OperatorCall::MemberAdd)));
         }
         assert!(all.contains("kill while there is a learner"));

@@ -10,7 +10,7 @@ use simulator::determinism::Seed;
 use super::{generator::ScenarioGenerator, swarm::FaultGenerator};
 pub use crate::compat::fuzz_soak::*;
 use crate::{
-    report::run::EpisodeGenerator,
+    report::run::SoakStepGenerator,
     scenario::{
         Cluster, EtcdVersion, Expectation, Instruction, Step, actions::data::DELETE_FILLER_DATA,
     },
@@ -35,7 +35,7 @@ pub struct GeneratedEpisodes {
 const FULL_DATABASE_PROBABILITY: f64 = 0.1;
 const RESTORE_PROBABILITY: f64 = 0.2;
 
-impl EpisodeGenerator for GeneratedEpisodes {
+impl SoakStepGenerator for GeneratedEpisodes {
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send> {
         let (seed, kinds) = (Seed(self.seed).derive("soak"), self.kinds.clone());
         let swarm = FaultGenerator::new(seed, &kinds);
@@ -87,7 +87,7 @@ mod tests {
             goes_back: false,
         };
         let size = |line: &Instruction| match line {
-            Instruction::Do(Action::User(it)) if it.is_kind(&SCALE) => Some(it.number()),
+            Instruction::Do(Action::User(it)) if it.is_kind(&SCALE) => Some(it.number_arg()),
             _ => None,
         };
         let sizes = |step: Step| step.instructions.iter().filter_map(size).collect();

@@ -132,14 +132,14 @@ impl InputTable {
         spec: &Value,
     ) -> impl Iterator<Item = (&'a String, &'a SpecFieldInputs)> {
         let is_set = |path: &str| json_path::get(spec, path).is_some();
-        self.fields
-            .iter()
-            .filter(move |(path, _)| is_set(path) && self.overriding_value(spec, path).is_none())
+        self.fields.iter().filter(move |(path, _)| {
+            is_set(path) && self.value_forced_by_other_field(spec, path).is_none()
+        })
     }
 
     /// Returns the value that the field at `path` must have because some other field is set in `spec`, if any. See
     /// [`SpecFieldInputs::overrides`].
-    pub(super) fn overriding_value(&self, spec: &Value, path: &str) -> Option<&Value> {
+    pub(super) fn value_forced_by_other_field(&self, spec: &Value, path: &str) -> Option<&Value> {
         self.fields.iter().find_map(|(other, field)| {
             field.overrides.get(path).filter(|_| json_path::get(spec, other).is_some())
         })

@@ -41,7 +41,7 @@ impl InputTable {
     }
 
     fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
-        if let Some(prescribed) = self.overriding_value(spec, path) {
+        if let Some(prescribed) = self.value_forced_by_other_field(spec, path) {
             return if prescribed == value { SpecValidity::Valid } else { SpecValidity::Unknown };
         }
         let is_group = self.fields_under(path).any(|(row, _)| row != path);

@@ -39,7 +39,7 @@ impl FromStr for YamlFlowMapping {
         // Kubernetes reads YAML 1.1, in which a file mode such as 0400 is octal.
         let options = serde_saphyr::options! { legacy_octal_numbers: true };
         let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(explain)?;
-        if let Some(key) = find_key_without_space(&value) {
+        if let Some(key) = find_missing_space_after_colon(&value) {
             return Err(InvalidYaml(format!("put a space after the colon in `{key}`")));
         }
         if !text.starts_with('{') || !value.is_object() {
@@ -51,12 +51,12 @@ impl FromStr for YamlFlowMapping {
 
 /// Finds a key that lacks the space after its colon. YAML reads `{size:5}` as the key `size:5` with a null value, which
 /// a merge patch would silently ignore.
-fn find_key_without_space(value: &Value) -> Option<&str> {
+fn find_missing_space_after_colon(value: &Value) -> Option<&str> {
     match value {
-        Value::Array(items) => items.iter().find_map(find_key_without_space),
+        Value::Array(items) => items.iter().find_map(find_missing_space_after_colon),
         Value::Object(fields) => fields.iter().find_map(|(key, value)| match value {
             Value::Null => key.contains(':').then_some(key.as_str()),
-            nested => find_key_without_space(nested),
+            nested => find_missing_space_after_colon(nested),
         }),
         _ => None,
     }

@@ -75,7 +75,7 @@ pub(crate) struct AdviceFollowingPolicy {
 
 /// A simulated user who watches the cluster's conditions and runs the commands that they recommend.
 #[derive(Debug, Default)]
-pub(crate) struct SimulatedUser {
+pub(crate) struct RecommendedCommandScheduler {
     policy: Option<AdviceFollowingPolicy>,
     /// The recommended command that the user has read but not yet run, and when it was read.
     pending: Option<(RecommendedCommand, Duration)>,
@@ -84,7 +84,7 @@ pub(crate) struct SimulatedUser {
     repeats_last: bool,
 }
 
-impl SimulatedUser {
+impl RecommendedCommandScheduler {
     pub(crate) fn set_policy(&mut self, policy: Option<AdviceFollowingPolicy>) {
         self.policy = policy;
     }
@@ -94,7 +94,7 @@ impl SimulatedUser {
     }
 
     /// Returns the recommended command that the user runs at `now`, if any, and records it as run.
-    pub(crate) fn take_due_advice(
+    pub(crate) fn take_due_recommended_command(
         &mut self,
         resource: &ObservedCluster,
         now: Duration,
@@ -164,16 +164,20 @@ mod tests {
 
     #[test]
     fn a_slow_user_runs_stale_advice_and_can_repeat_it() {
-        let (mut reader, at) = (SimulatedUser::default(), Duration::from_secs);
+        let (mut reader, at) = (RecommendedCommandScheduler::default(), Duration::from_secs);
         let advises = resource_with_message(&format!("`{ANNOTATE_COMMAND} a=1`"));
         let silent = resource_with_message("all is well");
-        assert_eq!(reader.take_due_advice(&advises, at(0)), None, "advice is ignored at first");
+        assert_eq!(
+            reader.take_due_recommended_command(&advises, at(0)),
+            None,
+            "advice is ignored at first"
+        );
         reader
             .set_policy(Some(AdviceFollowingPolicy { delay: at(30), approves_maintenance: false }));
-        assert_eq!(reader.take_due_advice(&advises, at(1)), None);
-        assert_eq!(reader.take_due_advice(&silent, at(31)), Some(annotate("a", "1")));
-        assert_eq!(reader.take_due_advice(&advises, at(62)), None);
+        assert_eq!(reader.take_due_recommended_command(&advises, at(1)), None);
+        assert_eq!(reader.take_due_recommended_command(&silent, at(31)), Some(annotate("a", "1")));
+        assert_eq!(reader.take_due_recommended_command(&advises, at(62)), None);
         reader.repeat_last_command();
-        assert_eq!(reader.take_due_advice(&silent, at(63)), Some(annotate("a", "1")));
+        assert_eq!(reader.take_due_recommended_command(&silent, at(63)), Some(annotate("a", "1")));
     }
 }

@@ -10,7 +10,7 @@ pub(crate) struct FlattenedObjects(BTreeMap<String, String>);
 
 /// Labels and annotations whose keys have these prefixes are ignored when two clusters' objects are compared. They hold
 /// hashes, revisions or the operator's bookkeeping.
-const IGNORED_KEY_PREFIXES: [&str; 3] =
+const IGNORED_METADATA_KEY_PREFIXES: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
 /// Fields that are ignored, because Kubernetes assigns them or they are immutable.
@@ -84,7 +84,7 @@ fn flatten_json_into(value: &Value, path: &str, settings: &mut BTreeMap<String, 
         Value::Object(fields) => {
             for (key, value) in fields {
                 let is_ignored = IGNORED_FIELDS.contains(&key.as_str())
-                    || IGNORED_KEY_PREFIXES.iter().any(|it| key.starts_with(it));
+                    || IGNORED_METADATA_KEY_PREFIXES.iter().any(|it| key.starts_with(it));
                 if !is_ignored {
                     flatten_json_into(value, &format!("{path}.{key}"), settings);
                 }

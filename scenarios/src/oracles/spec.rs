@@ -15,7 +15,7 @@ const UPGRADE_WINDOW_INVARIANT: &str = "an upgrade waits for the maintenance win
 const INVALID_SPEC_REASONS: [&str; 2] = ["InvalidSpec", "InvalidSchedule"];
 
 /// How long after a spec edit a rejection in the status may still refer to the previous spec.
-const STALE_REJECTION_PERIOD: Duration = Duration::from_secs(30);
+const SPEC_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The condition reasons that the operator reports when a spec is valid, but cannot be applied to the cluster in its
 /// current state. An example is a request to shrink the volumes.
@@ -54,7 +54,7 @@ pub(crate) struct SpecOracle {
 }
 
 impl SpecOracle {
-    pub(crate) fn record_crd_pruning(&mut self) {
+    pub(crate) fn record_old_crd_installed(&mut self) {
         self.was_pruned = true;
     }
 
@@ -73,13 +73,13 @@ impl SpecOracle {
         let resource = observed.resource.as_ref().filter(|_| !self.was_pruned)?;
         let broken = |invariant, evidence| Violation { invariant, at: observed.at, evidence };
         let rejected =
-            self.check_spec_accepted(observed.at, resource.generation, cluster, has_fault);
-        let upgraded = self.check_upgrade_approved(observed, resource, cluster);
+            self.find_rejection_of_valid_spec(observed.at, resource.generation, cluster, has_fault);
+        let upgraded = self.find_unapproved_upgrade(observed, resource, cluster);
         let rejected = rejected.map(|it| broken(VALID_SPEC_ACCEPTED_INVARIANT, it));
         rejected.or(upgraded.map(|it| broken(UPGRADE_WINDOW_INVARIANT, it)))
     }
 
-    fn check_spec_accepted(
+    fn find_rejection_of_valid_spec(
         &mut self,
         now: Duration,
         generation: i64,
@@ -96,12 +96,12 @@ impl SpecOracle {
         let (_, message) = invalid?;
         let (_, since) = self.rejected.get_or_insert((generation, Some(now)));
         // Clear the time, so that each rejection is reported only once.
-        since.take_if(|since| now >= *since + STALE_REJECTION_PERIOD)?;
+        since.take_if(|since| now >= *since + SPEC_REJECTION_GRACE_PERIOD)?;
         (INPUT_TABLE.validity(&cluster["spec"]) == SpecValidity::Valid)
             .then(|| format!("the operator rejects a valid spec: {message}"))
     }
 
-    fn check_upgrade_approved(
+    fn find_unapproved_upgrade(
         &mut self,
         observed: &Observation,
         resource: &ObservedCluster,
@@ -174,7 +174,7 @@ mod tests {
             let (mut oracle, mut observed) =
                 (SpecOracle::default(), observation("3.6.17", "3.6.17", false));
             assert_eq!(oracle.find_spec_violation(&observed, &cluster, false), None);
-            observed.at += STALE_REJECTION_PERIOD;
+            observed.at += SPEC_REJECTION_GRACE_PERIOD;
             oracle.find_spec_violation(&observed, &cluster, false).map(|it| it.invariant)
         };
         let by_size = [broken(3, 1), broken(4, 1), broken(12, 1)];

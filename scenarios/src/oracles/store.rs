@@ -24,8 +24,10 @@ pub(crate) fn stored_revisions(
     lineage: &DataLineage,
 ) -> Option<StoredRevisions> {
     let history = &format!("{}-{}", lineage.cluster_id, lineage.recoveries);
-    let mut log: Vec<(i64, i64)> =
-        objects.iter().filter_map(|(path, _)| log_revision_range(path, history)).collect();
+    let mut log: Vec<(i64, i64)> = objects
+        .iter()
+        .filter_map(|(path, _)| parse_log_file_revision_range(path, history))
+        .collect();
     log.sort_unstable();
     let manifests = objects.iter().filter(|(path, _)| path.ends_with(".json"));
     let manifests = manifests.filter_map(|(_, text)| serde_json::from_slice::<Value>(text).ok());
@@ -57,7 +59,7 @@ fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str)
 }
 
 /// Parses the first and last revision from a path such as `.../log/HISTORY/FIRST-LAST-UNTIL...`.
-fn log_revision_range(path: &str, history_id: &str) -> Option<(i64, i64)> {
+fn parse_log_file_revision_range(path: &str, history_id: &str) -> Option<(i64, i64)> {
     let (_, name) = path.rsplit_once(&format!("/log/{history_id}/"))?;
     let mut numbers = name.split('-').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))

@@ -1,8 +1,8 @@
 //! The categories in which a score card counts failures.
 
 use chaos::invariants::{
-    Invariant, available_is_accurate::AvailableIsAccurate,
-    one_membership_change::OneMembershipChange, quorum_is_kept::QuorumIsKept,
+    Invariant, available_is_accurate::AvailableConditionIsAccurate,
+    one_membership_change::OneMembershipChangeAtATime, quorum_is_kept::QuorumIsKept,
     ready_count_is_accurate::ReadyCountIsAccurate,
     unowned_objects_untouched::UnownedObjectsUntouched,
 };
@@ -34,9 +34,9 @@ impl CheckCategory {
     pub(crate) fn from_invariant(name: &str) -> Self {
         let rules: [(&dyn Invariant, Self); 5] = [
             (&QuorumIsKept::default(), Self::Service),
-            (&OneMembershipChange, Self::Service),
+            (&OneMembershipChangeAtATime, Self::Service),
             (&ReadyCountIsAccurate::default(), Self::Status),
-            (&AvailableIsAccurate::default(), Self::Status),
+            (&AvailableConditionIsAccurate::default(), Self::Status),
             (&UnownedObjectsUntouched, Self::Manners),
         ];
         rules.iter().find(|(rule, _)| rule.name() == name).map_or(Self::Data, |(_, aspect)| *aspect)

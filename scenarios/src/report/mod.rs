@@ -152,7 +152,7 @@ pub struct Report {
 impl Report {
     /// Returns the verdict, or `Pass` if the run failed and its scenario is marked `known to fail`.
     #[must_use]
-    pub fn effective_verdict(&self) -> Verdict {
+    pub fn verdict_ignoring_known_failure(&self) -> Verdict {
         if self.known.is_some() { Verdict::Pass } else { self.verdict }
     }
 
@@ -343,6 +343,6 @@ mod tests {
     fn a_known_failure_does_not_excuse_an_undecided_run() {
         let report = Report { verdict: Verdict::Undecided, ..Report::example_for_tests() };
         let report = report.with_known_failure(Some("a bug"));
-        assert_eq!(report.effective_verdict(), Verdict::Undecided);
+        assert_eq!(report.verdict_ignoring_known_failure(), Verdict::Undecided);
     }
 }

@@ -12,10 +12,10 @@ use crate::report::{AdapterNotes, CheckCategory, Verdict};
 
 /// Error texts that indicate a simulator limitation. The simulator reports "not modelled". Go clients report "no
 /// matches for kind" when the API server does not serve a kind.
-const NOT_MODELLED_MARKERS: [&str; 2] = ["not modelled", "no matches for kind"];
+const SIMULATOR_LIMITATION_ERROR_TEXTS: [&str; 2] = ["not modelled", "no matches for kind"];
 
 /// The maximum `(lines, characters per line)` of the operator's log to quote in a failure report.
-const LOG_EXCERPT_LIMITS: (usize, usize) = (3, 500);
+const LOG_EXCERPT_LINES_AND_WIDTH: (usize, usize) = (3, 500);
 
 #[derive(Default)]
 pub(super) struct ThirdPartyOperatorFindings {
@@ -44,7 +44,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Reads back the acknowledged writes after a failure, so that the score card can still report data loss.
-    pub(super) async fn read_back_after_failure(&mut self) {
+    pub(super) async fn read_back_writes_after_failure(&mut self) {
         if self.user.world.program().is_some() && self.history_violations.is_empty() {
             match self.user.read_back_writes(&self.current_history()).await {
                 Ok(read) => self.history_violations.extend(read.lost.into_iter().take(1)),
@@ -60,10 +60,11 @@ impl ScenarioRun<'_> {
         let mut lines = self.operator_log();
         lines.retain(|line| !is_frame(line));
         let panic = lines.iter().position(|line| line.starts_with("panic: "));
-        let last =
-            lines.iter().skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LIMITS.0)));
-        let shown = |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_LIMITS.1);
-        last.take(LOG_EXCERPT_LIMITS.0).map(shown).collect()
+        let last = lines
+            .iter()
+            .skip(panic.unwrap_or(lines.len().saturating_sub(LOG_EXCERPT_LINES_AND_WIDTH.0)));
+        let shown = |line: &String| format!("operator: {line:.*}", LOG_EXCERPT_LINES_AND_WIDTH.1);
+        last.take(LOG_EXCERPT_LINES_AND_WIDTH.0).map(shown).collect()
     }
 
     /// Returns a warning for each expression in the adapter that never yielded a value. The adapter tells the harness
@@ -123,7 +124,7 @@ impl ScenarioRun<'_> {
         let waiting = containers.filter_map(|it| it["state"]["waiting"]["message"].as_str());
         let warnings = self.warning_events().await.into_iter().map(|(_, message)| message);
         warnings.chain(waiting.map(str::to_owned)).chain(trace).find_map(|text| {
-            let start = NOT_MODELLED_MARKERS.iter().find_map(|it| text.find(it))?;
+            let start = SIMULATOR_LIMITATION_ERROR_TEXTS.iter().find_map(|it| text.find(it))?;
             Some(format!("{:.200}", &text[start..]))
         })
     }

@@ -35,7 +35,7 @@ impl ScenarioRun<'_> {
                 let differs = self
                     .with_api_retries(async |user, _| user.check_restore_matches_target().await);
                 fail_on_mismatch(expectation, differs.await?)?;
-                self.start_new_history();
+                self.start_traffic_with_empty_history();
                 Ok(())
             }
             Expectation::MomentStored { within } => {
@@ -45,7 +45,8 @@ impl ScenarioRun<'_> {
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {
-                let check = async |user: &User, _: &Cluster| user.check_backup_readable().await;
+                let check =
+                    async |user: &User, _: &Cluster| user.check_backup_marker_restored().await;
                 fail_on_mismatch(expectation, self.with_api_retries(check).await?)
             }
             Expectation::MomentReadable => {

@@ -32,7 +32,7 @@ const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// Interval between observations of a cluster that must stay stable. A disruption between two observations is still
 /// detected through pod restart counts or operator writes.
-const STABLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(1);
+const STABILITY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Minimum time for which the operator's idle API traffic is measured after a fault.
 const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
@@ -57,8 +57,12 @@ impl ScenarioRun<'_> {
             Beside { count, within } => {
                 self.wait_for_second_cluster(expectation, *count, *within).await
             }
-            NothingLeft { within } => self.wait_for_deletion(expectation, *within, false).await,
-            OnlyVolumesLeft { within } => self.wait_for_deletion(expectation, *within, true).await,
+            NothingLeft { within } => {
+                self.wait_for_cluster_deletion(expectation, *within, false).await
+            }
+            OnlyVolumesLeft { within } => {
+                self.wait_for_cluster_deletion(expectation, *within, true).await
+            }
             Condition { kind, holds, within } => {
                 let reported = |observed: &Observation| {
                     if *kind == scenario::Condition::Ready {
@@ -256,7 +260,7 @@ impl ScenarioRun<'_> {
                 let Some((now, (since, before))) = self.user.world.calls().zip(calls) else {
                     return Ok(());
                 };
-                let made = self.requests_for_idle_check(now.increase_since(&before));
+                let made = self.requests_counted_against_idle_limit(now.increase_since(&before));
                 let rest = chaos::idle_budget::check_idle_requests(&made, at - since);
                 if self.user.world.adapter().is_some() {
                     self.findings.is_not_idle |= rest.is_err();
@@ -266,12 +270,12 @@ impl ScenarioRun<'_> {
             }
             let missing = "checking that the cluster stays stable".to_owned();
             (self.emit)(RunEvent::Waiting { at, missing });
-            self.advance_time_with_interval(end - at, STABLE_OBSERVE_INTERVAL).await?;
+            self.advance_time_with_interval(end - at, STABILITY_CHECK_INTERVAL).await?;
         }
     }
 
     /// Returns the Kubernetes API requests in `calls` that count towards the request limit for an idle operator.
-    fn requests_for_idle_check(&self, calls: CallCounts) -> BTreeMap<String, u64> {
+    fn requests_counted_against_idle_limit(&self, calls: CallCounts) -> BTreeMap<String, u64> {
         let mut requests = calls.kubernetes;
         // Reconciling an EtcdCluster in another namespace also reads objects in this one, for example to check that it
         // may join this cluster. GETs therefore do not count if there is such an EtcdCluster.
@@ -281,7 +285,7 @@ impl ScenarioRun<'_> {
         requests
     }
 
-    async fn wait_for_deletion(
+    async fn wait_for_cluster_deletion(
         &mut self,
         expectation: &Expectation,
         within: Span,
@@ -312,7 +316,8 @@ impl ScenarioRun<'_> {
     }
 
     async fn check_user_objects_untouched(&mut self, expectation: &Expectation) -> StepResult {
-        let touched = self.with_api_retries(async |user, _| user.check_user_objects().await);
+        let touched =
+            self.with_api_retries(async |user, _| user.describe_changed_user_objects().await);
         fail_on_mismatch(expectation, touched.await?.into_iter().next())
     }
 
@@ -327,7 +332,7 @@ impl ScenarioRun<'_> {
     }
 
     fn check_failed_requests(&self, expectation: &Expectation, max_failures: u32) -> StepResult {
-        let failed = self.current_history().failed_requests_since(self.step_began);
+        let failed = self.current_history().count_failed_requests_since(self.step_began);
         if failed <= max_failures as usize {
             return Ok(());
         }

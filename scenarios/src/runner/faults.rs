@@ -82,7 +82,7 @@ impl ScenarioRun<'_> {
     /// Reapplies a network fault between two pods if either pod is replaced, so the operator cannot escape the fault.
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
-        for (fault, before, now) in self.faults.follow_replaced_pods(observed) {
+        for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
             self.add_fault_note(format!(
                 "fault: a target pod was replaced, so `{fault}` continues on the new pod. \
                  The fault now applies between {now}"
@@ -183,7 +183,7 @@ impl ScenarioRun<'_> {
             }
             done => done?,
         }
-        self.record_fault(&fault, victim.as_ref());
+        self.record_fault_coverage_and_marker(&fault, victim.as_ref());
         self.unchecked_faults.push(fault.to_string());
         self.faults.record_start(fault, victim, now);
         Ok(())
@@ -223,7 +223,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Counts the injection for fuzzing coverage, and emits an event that marks it in the run's diagram.
-    fn record_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
+    fn record_fault_coverage_and_marker(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
         let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
         let met = format!("{} {}", fault.kind_name(), circumstance.label());
         *self.situations.entry(met).or_default() += 1;

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The results of checking finished client histories (logs of etcd requests), and the settings for those checks.
-pub(super) struct CompletedHistories {
+pub(super) struct CompletedClientHistories {
     /// Whether clients may delete keys and attach leases to them in this run.
     pub(super) removals: AllowedKeyRemovals,
     /// The finished client request logs. `None` unless `RunRequest::keep_histories` is set.
@@ -25,7 +25,7 @@ pub(super) struct CompletedHistories {
     undecided: Option<UndecidedCheck>,
 }
 
-impl CompletedHistories {
+impl CompletedClientHistories {
     pub(super) fn new(request: &RunRequest) -> Self {
         Self {
             removals: allowed_key_removals(request),
@@ -35,7 +35,7 @@ impl CompletedHistories {
         }
     }
 
-    pub(super) fn fail_if_undecided(&self) -> StepResult {
+    pub(super) fn fail_if_any_check_undecided(&self) -> StepResult {
         let Some(check) = &self.undecided else { return Ok(()) };
         Err(RunFailure::new(Verdict::Undecided, check.to_string()))
     }
@@ -60,8 +60,11 @@ impl ScenarioRun<'_> {
     pub(super) fn verify_history(&self, history: &History) -> CheckResults {
         let mut findings = history.check_with_budget(self.ended_histories.budget);
         if let Some(watcher) = &self.watcher {
-            let watched =
-                watch_delivery::verify(history, &watcher.received_writes(), self.user.elapsed());
+            let watched = watch_delivery::check_watch_delivery(
+                history,
+                &watcher.received_writes(),
+                self.user.elapsed(),
+            );
             findings.violations.extend(watched.violations);
             findings.undecided.extend(watched.undecided);
         }
@@ -81,7 +84,7 @@ impl ScenarioRun<'_> {
 
     /// Waits until the watch client has received all writes so far, or the delivery timeout passes. Without this wait,
     /// the delivery of the run's last writes would not be checked.
-    pub(super) async fn wait_for_watcher(&self) {
+    pub(super) async fn wait_for_watch_delivery(&self) {
         let (Some(traffic), Some(watcher)) = (&self.traffic, &self.watcher) else { return };
         let until = self.user.elapsed();
         let is_behind = || {

@@ -37,7 +37,7 @@ use crate::{
     },
     scenario::{
         self, Action, Instruction, Scenario, Step, UserAction, VolumeRetention,
-        actions::{DataEffect, external::CREATE_USER_OBJECT},
+        actions::{DataEffect, external::CREATE_UNMANAGED_OBJECT},
         slot::SlotValue,
     },
 };
@@ -101,7 +101,7 @@ pub async fn run_request(
         watcher: None,
         bootstraps_from_backup: false,
         history_violations: Vec::new(),
-        ended_histories: histories::CompletedHistories::new(request),
+        ended_histories: histories::CompletedClientHistories::new(request),
         summary: HistorySummary::default(),
         last: None,
         split_brain: split_brain::SplitBrainDetector::default(),
@@ -171,7 +171,7 @@ struct ScenarioRun<'a> {
     watcher: Option<Watcher>,
     bootstraps_from_backup: bool,
     history_violations: Vec<Violation>,
-    ended_histories: histories::CompletedHistories,
+    ended_histories: histories::CompletedClientHistories,
     summary: HistorySummary,
     last: Option<Observation>,
     split_brain: split_brain::SplitBrainDetector,
@@ -218,7 +218,7 @@ impl ScenarioRun<'_> {
     async fn run_all_steps(&mut self) -> StepResult {
         for own in &self.scenario.surroundings.own {
             let values = [SlotValue::Kind(own.kind), SlotValue::Text(own.name.clone())];
-            self.perform_user_action(&CREATE_USER_OBJECT.to_user_action(values)).await?;
+            self.perform_user_action(&CREATE_UNMANAGED_OBJECT.to_user_action(values)).await?;
         }
         for (index, step) in self.scenario.steps.iter().enumerate() {
             self.run_step(index, step).await?;
@@ -302,8 +302,10 @@ impl ScenarioRun<'_> {
         match action.row.data {
             DataEffect::Moves => self.record_resize(),
             // The new cluster may start with data from a backup or from retained volumes.
-            DataEffect::BeginsAgain if self.bootstraps_from_backup || self.keeps_volumes() => {
-                self.start_new_history();
+            DataEffect::BeginsAgain
+                if self.bootstraps_from_backup || self.retains_volumes_on_deletion() =>
+            {
+                self.start_traffic_with_empty_history();
             }
             DataEffect::Begins | DataEffect::BeginsAgain => {
                 self.bootstraps_from_backup = false;
@@ -313,7 +315,7 @@ impl ScenarioRun<'_> {
             }
             DataEffect::Returns => {
                 self.bootstraps_from_backup = true;
-                self.start_new_history();
+                self.start_traffic_with_empty_history();
             }
             DataEffect::Stays | DataEffect::GoesBack | DataEffect::Ends => {}
         }
@@ -325,7 +327,7 @@ impl ScenarioRun<'_> {
         self.last_resize = before.map(|before| (self.user.elapsed(), before.wanted));
     }
 
-    fn keeps_volumes(&self) -> bool {
+    fn retains_volumes_on_deletion(&self) -> bool {
         self.scenario.cluster.volumes == VolumeRetention::Kept
     }
 
@@ -355,12 +357,12 @@ impl ScenarioRun<'_> {
         });
         if let Some(traffic) = &self.traffic {
             traffic.history().after = self.highest_revision;
-            traffic.allow_removals(self.ended_histories.removals);
+            traffic.set_allowed_key_removals(self.ended_histories.removals);
         }
     }
 
     /// Starts the test clients with an empty request log, so that the checks assume nothing about earlier writes.
-    fn start_new_history(&mut self) {
+    fn start_traffic_with_empty_history(&mut self) {
         self.history_number += 1;
         self.start_traffic(self.history_number);
     }
@@ -498,9 +500,9 @@ impl ScenarioRun<'_> {
             self.add_timeline_note(format!("failed to heal faults: {}", stopped.reason));
         }
         if run_result.is_err() {
-            self.read_back_after_failure().await;
+            self.read_back_writes_after_failure().await;
         } else {
-            self.wait_for_watcher().await;
+            self.wait_for_watch_delivery().await;
         }
         self.stop_traffic().await;
         let violations = self.violations();
@@ -517,7 +519,8 @@ impl ScenarioRun<'_> {
         let has_failed = !violations.is_empty() || run_result.is_err();
         let said = if has_failed { self.status_summary().await } else { Vec::new() };
         let remarks = self.adapter_notes(&run_result).await;
-        let run_result = run_result.and_then(|()| self.ended_histories.fail_if_undecided());
+        let run_result =
+            run_result.and_then(|()| self.ended_histories.fail_if_any_check_undecided());
         let unmet = run_result.as_ref().err().and_then(|stopped| stopped.unmet.clone());
         let (verdict, reason) = match (violations.first(), run_result) {
             (Some(violation), _) => (Verdict::Safety, Some(violation.to_string())),

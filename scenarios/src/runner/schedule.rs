@@ -140,7 +140,7 @@ impl FaultSchedule {
 
     /// Updates the targets of active pod-to-pod network faults after a pod was replaced. Returns `(fault, old pod pair,
     /// new pod pair)` for each updated fault.
-    pub fn follow_replaced_pods(
+    pub fn retarget_faults_to_replacement_pods(
         &mut self,
         observed: &Observation,
     ) -> Vec<(Fault, FaultVictim, FaultVictim)> {

@@ -19,7 +19,7 @@ const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The simulated network leaves its fast idle mode at least this long before the next step of a soak run. Faults cannot
 /// be injected in idle mode.
-const NETWORK_WAKE_UP_PERIOD: Duration = Duration::from_secs(10);
+const IDLE_MODE_EXIT_LEAD_TIME: Duration = Duration::from_secs(10);
 
 /// Longest time that a soak run idles before it checks the client history and starts a new one.
 const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > NETWORK_WAKE_UP_PERIOD + IDLE_OBSERVE_INTERVAL
+            let rests = left > IDLE_MODE_EXIT_LEAD_TIME + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
             self.user.set_fault_free(rests);
             self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;
@@ -83,8 +83,8 @@ impl ScenarioRun<'_> {
         if let Some(violation) = self.violations().first() {
             return Err(RunFailure::new(Verdict::Safety, violation.to_string()));
         }
-        self.ended_histories.fail_if_undecided()?;
-        if let Err(why) = self.user.delete_keys_of_client_history(self.history_number).await {
+        self.ended_histories.fail_if_any_check_undecided()?;
+        if let Err(why) = self.user.delete_test_client_keys(self.history_number).await {
             self.add_timeline_note(format!(
                 "failed to delete the keys that the test clients wrote earlier in the \
                  soak run: {why}"
@@ -93,7 +93,7 @@ impl ScenarioRun<'_> {
         if let Err(why) = self.user.compact_etcd().await {
             self.add_timeline_note(format!("failed to compact etcd: {why}"));
         }
-        self.start_new_history();
+        self.start_traffic_with_empty_history();
         let progress = SoakProgress {
             at: self.user.elapsed(),
             episodes: u64::from(completed_steps),

@@ -24,11 +24,11 @@ pub(super) fn describe_observation_changes(
     describe_member_removals(before, now, &mut lines);
     describe_membership_changes(before, now, &mut lines);
     describe_leader_change(before, now, &mut lines);
-    describe_resource_changes(before.resource.as_ref(), now.resource.as_ref(), &mut lines);
+    describe_etcd_cluster_changes(before.resource.as_ref(), now.resource.as_ref(), &mut lines);
     lines
 }
 
-fn describe_resource_changes(
+fn describe_etcd_cluster_changes(
     before: Option<&ObservedCluster>,
     now: Option<&ObservedCluster>,
     lines: &mut Vec<TimelineMessage>,

@@ -94,7 +94,7 @@ static ALIASES: &[(&str, &str)] = &[
     ),
 ];
 
-pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(crate) fn current_and_older_patterns() -> impl Iterator<Item = (&'static str, &'static str)> {
     let faults = all_definitions().filter_map(|it| Some((it.words, it.older_words?)));
     ALIASES.iter().copied().chain(faults)
 }
@@ -102,7 +102,7 @@ pub(crate) fn aliases() -> impl Iterator<Item = (&'static str, &'static str)> {
 /// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns
 /// `None` if the line has no older wording.
 pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
-    let matches = aliases()
+    let matches = current_and_older_patterns()
         .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));
     // A slot matches any text, so the longest pattern is the right one.
     matches.max().map(|(_, text)| text)

@@ -57,7 +57,7 @@ pub enum EnvironmentSetting {
 
 impl Environment {
     /// The settings that differ from the default, in the order in which they are printed.
-    pub fn settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
+    pub fn non_default_settings(&self) -> impl Iterator<Item = EnvironmentSetting> + use<> {
         let slowdown = self.kubernetes_slowdown;
         let settings = [
             (self.nodes != DEFAULT_NODE_COUNT).then_some(EnvironmentSetting::Nodes(self.nodes)),
@@ -74,7 +74,8 @@ impl Environment {
 
     /// Applies a setting. Returns the earlier setting that it replaces, if any.
     pub(super) fn set(&mut self, setting: EnvironmentSetting) -> Option<EnvironmentSetting> {
-        let replaced = self.settings().find(|it| discriminant(it) == discriminant(&setting));
+        let replaced =
+            self.non_default_settings().find(|it| discriminant(it) == discriminant(&setting));
         match setting {
             EnvironmentSetting::KubernetesSlowdown(factor) => self.kubernetes_slowdown = factor,
             EnvironmentSetting::DnsCache(span) => self.dns_cache = Some(span),

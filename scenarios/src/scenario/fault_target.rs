@@ -26,7 +26,7 @@ impl FaultTargetValidator {
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(it)) if it.is_kind(&CREATE) || it.is_kind(&SCALE) => {
-                self.pods = self.pods.map(|pods| pods.max(it.number()));
+                self.pods = self.pods.map(|pods| pods.max(it.number_arg()));
             }
             Instruction::Do(Action::User(_)) => self.pods = None,
             Instruction::Do(Action::Strike(scheduled)) => {
@@ -70,7 +70,7 @@ impl FaultTargetValidator {
 }
 
 /// Returns an error message if `words` name a pod of another cluster, such as `other-0` when `cluster` is `demo`.
-pub(super) fn describe_pod_of_other_cluster(words: &[Word], cluster: &str) -> Option<String> {
+pub(super) fn foreign_pod_name_error(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(

@@ -13,7 +13,7 @@ pub(super) fn fault_with_arguments(template: Fault, values: &[SlotValue]) -> Opt
         fault = match (value, fault.trigger_call()) {
             (SlotValue::Member(peer), _) if slot == "<peer>" => fault.with_peer(*peer),
             (SlotValue::Span(delay), _) if slot == "<delay>" => fault.with_delay(*delay),
-            (SlotValue::Number(factor), _) => fault.with_factor(*factor),
+            (SlotValue::Number(factor), _) => fault.with_traffic_factor(*factor),
             (SlotValue::Member(whom), _) => fault.with_target(*whom),
             (SlotValue::Span(span), _) => fault.with_duration(*span),
             (SlotValue::Nth(nth), Some((_, call))) => fault.with_trigger_call(nth.0, call),

@@ -32,14 +32,17 @@ pub fn volume_topology_sentence(topology: VolumeTopology) -> Option<&'static str
 
 pub const CONTROL_PLANE_SENTENCE: &str = "a tainted control plane node";
 
-pub const MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
+pub const SERVICE_MESH_SENTENCE: &str = "a service mesh injects a sidecar into each new pod";
 
-pub const OWNED_PODS_ONLY_SENTENCE: &str = "an admission policy rejects pods without an owner";
+pub const REJECT_OWNERLESS_PODS_SENTENCE: &str =
+    "an admission policy rejects pods without an owner";
 
 #[must_use]
-pub fn add_on_sentences(installed: AdmissionAddOns) -> Vec<&'static str> {
-    let all =
-        [(installed.mesh, MESH_SENTENCE), (installed.owned_pods_only, OWNED_PODS_ONLY_SENTENCE)];
+pub fn scenario_lines_for_add_ons(installed: AdmissionAddOns) -> Vec<&'static str> {
+    let all = [
+        (installed.mesh, SERVICE_MESH_SENTENCE),
+        (installed.owned_pods_only, REJECT_OWNERLESS_PODS_SENTENCE),
+    ];
     all.into_iter().filter(|(is, _)| *is).map(|(_, it)| it).collect()
 }
 
@@ -51,10 +54,10 @@ impl fmt::Display for KubernetesSetup {
         if self.places.control_plane {
             writeln!(f, "{CONTROL_PLANE_SENTENCE}")?;
         }
-        for words in add_on_sentences(self.installed) {
+        for words in scenario_lines_for_add_ons(self.installed) {
             writeln!(f, "{words}")?;
         }
-        for setting in self.environment.settings() {
+        for setting in self.environment.non_default_settings() {
             writeln!(f, "{setting}")?;
         }
         self.own.iter().try_for_each(|own| writeln!(f, "a {own} exists"))

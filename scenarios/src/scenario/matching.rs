@@ -40,8 +40,8 @@ fn match_sentence_or_alias(
 ) -> Result<Statement, SentenceMismatch> {
     let allowed = canonical_sentences().filter(|it| is_allowed(it));
     let aliases = alias_sentences().filter(|it| is_allowed(it));
-    match_first_sentence(words, allowed).or_else(|canonical| {
-        match_first_sentence(words, aliases).map_err(|alias| {
+    parse_with_first_matching_pattern(words, allowed).or_else(|canonical| {
+        parse_with_first_matching_pattern(words, aliases).map_err(|alias| {
             // A mistyped canonical sentence can match one more word of an alias by chance. Report the alias's error
             // only for an invalid value after that word, or for a wrong word further on.
             let lead = if alias.reason.is_some() { 1 } else { 2 };
@@ -50,7 +50,7 @@ fn match_sentence_or_alias(
     })
 }
 
-fn match_first_sentence(
+fn parse_with_first_matching_pattern(
     words: &[Word],
     sentences: impl Iterator<Item = &'static Sentence>,
 ) -> Result<Statement, SentenceMismatch> {
@@ -172,7 +172,7 @@ fn parse_fault(words: &[Word], word_index: usize) -> Result<SlotValue, SentenceM
 mod tests {
     use super::*;
     use crate::scenario::{
-        aliases::{aliases, to_older_syntax},
+        aliases::{current_and_older_patterns, to_older_syntax},
         lexer::split_words,
     };
 
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn each_alias_names_a_sentence_with_the_same_slots() {
         let slots = |form: &'static str| form.split(' ').filter(|word| word.starts_with('<'));
-        for (form, alias) in aliases() {
+        for (form, alias) in current_and_older_patterns() {
             assert!(canonical_sentences().any(|it| it.form == form), "no sentence `{form}`");
             assert!(slots(alias).eq(slots(form)), "{alias}");
         }
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn each_alias_parses_like_its_sentence() {
-        for (form, alias) in aliases() {
+        for (form, alias) in current_and_older_patterns() {
             let sentence = canonical_sentences().find(|it| it.form == form).expect(form);
             let mut prefixes = vec![""];
             if sentence.is_immediate_fault() {
@@ -235,7 +235,7 @@ mod tests {
         for line in ["remove the pod of leader", "delete the pod and the volum of leader", "stop"] {
             let words = split_words(line).expect("no open quote");
             let allowed = canonical_sentences().filter(|it| it.places.contains(&FileSection::Step));
-            let expected = match_first_sentence(&words, allowed).expect_err(line);
+            let expected = parse_with_first_matching_pattern(&words, allowed).expect_err(line);
             assert_eq!(parse_statement(&words, FileSection::Step), Err(expected));
         }
     }

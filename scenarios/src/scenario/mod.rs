@@ -85,7 +85,7 @@ impl Scenario {
     pub(crate) fn needs_large_quota(&self) -> bool {
         let mebibytes = self.instructions().map(|it| match it {
             Instruction::Do(Action::User(it)) if it.is_kind(&actions::data::FILL_DATABASE) => {
-                it.number().into()
+                it.number_arg().into()
             }
             _ => 0,
         });

@@ -7,7 +7,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
     ScenarioOptions, Step, Traffic,
-    fault_target::{FaultTargetValidator, describe_pod_of_other_cluster},
+    fault_target::{FaultTargetValidator, foreign_pod_name_error},
     lexer::{Word, split_words},
     matching,
     sentence::{FileSection, Statement},
@@ -114,7 +114,7 @@ impl<'a> ScenarioParser<'a> {
             Ok(statement) => {
                 if let Statement::Do(Action::Strike(_)) = &statement
                     && let Some(cluster) = &self.cluster
-                    && let Some(why) = describe_pod_of_other_cluster(&words, &cluster.name)
+                    && let Some(why) = foreign_pod_name_error(&words, &cluster.name)
                 {
                     self.add_line_error(line, why);
                 }
@@ -182,7 +182,7 @@ impl<'a> ScenarioParser<'a> {
             }
             // The only actions allowed in the header are those that create user-owned objects.
             Statement::Do(Action::User(action)) if self.place == FileSection::Heading => {
-                let Some(own) = action.user_object() else { return };
+                let Some(own) = action.user_owned_object_arg() else { return };
                 if self.surroundings.own.contains(&own) {
                     self.add_line_error(line, format!("a {own} already exists"));
                 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use chaos::{
     faults::Fault,
-    targeting::{FaultTarget, NthOccurrence, OperatorCall, TargetRole},
+    targeting::{FaultTarget, NthOperatorCall, OperatorCall, TargetRole},
 };
 
 use super::{
@@ -28,7 +28,7 @@ pub enum SlotValue {
     Text(String),
     Member(FaultTarget),
     /// Which occurrence of an API call triggers a fault, such as `2nd` in `kill the operator after its 2nd MemberAdd`.
-    Nth(NthOccurrence),
+    Nth(NthOperatorCall),
     /// A call that the operator makes to etcd or Kubernetes.
     Call(OperatorCall),
     Fault(Fault),
@@ -73,7 +73,7 @@ pub(super) fn count_placeholder_words(slot: &str, words: &[Word]) -> usize {
         _ => false,
     };
     match slot {
-        "member" | "peer" if has_or_any_member_suffix(words) => 2 + ANY_MEMBER_SUFFIX.len(),
+        "member" | "peer" if has_fallback_to_any_member(words) => 2 + ANY_MEMBER_SUFFIX.len(),
         "member" | "peer" if words.first().is_none_or(|it| parse_one_word_target(it).is_none()) => {
             2
         }
@@ -166,15 +166,16 @@ fn parse_one_word_target(word: &Word) -> Option<FaultTarget> {
 /// The words `or any member`, as in `the leader or any member`: if no member has the role, the fault hits any member.
 const ANY_MEMBER_SUFFIX: [&str; 3] = ["or", "any", "member"];
 
-fn has_or_any_member_suffix(words: &[Word]) -> bool {
+fn has_fallback_to_any_member(words: &[Word]) -> bool {
     let after_role = words.get(2..2 + ANY_MEMBER_SUFFIX.len()).unwrap_or_default();
     after_role.iter().map(|word| word.text.to_ascii_lowercase()).eq(ANY_MEMBER_SUFFIX)
 }
 
 fn parse_fault_target(words: &[Word]) -> Result<SlotValue, String> {
-    if has_or_any_member_suffix(words) {
+    if has_fallback_to_any_member(words) {
         let preferred = parse_fault_target(&words[..2])?;
-        let is_meant = |role: &TargetRole| SlotValue::Member(role.to_strict_target()) == preferred;
+        let is_meant =
+            |role: &TargetRole| SlotValue::Member(role.to_target_without_fallback()) == preferred;
         let role = TargetRole::ALL.into_iter().find(is_meant);
         return role.map(|role| SlotValue::Member(FaultTarget::OrAny(role))).ok_or_else(|| {
             "the fallback `or any member` is valid only after `the leader`, `a follower`, `a \

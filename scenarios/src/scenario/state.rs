@@ -154,7 +154,7 @@ impl ScenarioState {
         &self.cluster.name
     }
 
-    pub(super) fn was_created(&self) -> bool {
+    pub(super) fn was_cluster_ever_created(&self) -> bool {
         self.created
     }
 
@@ -178,7 +178,7 @@ impl ScenarioState {
         self.beside.ok_or_else(|| format!("there is no second cluster at this point: {fix}"))
     }
 
-    pub(super) fn require_unscripted(&self) -> Result<(), String> {
+    pub(super) fn require_unscripted_mode(&self) -> Result<(), String> {
         let why = "this line works only in unscripted mode, where actions may overlap in any order. Add \
              the line `unscripted` before the first step";
         require_or_error(self.unscripted, why)
@@ -224,9 +224,9 @@ impl ScenarioState {
                 let why = "the EtcdUser still exists: add `delete the EtcdUser` first";
                 require_or_error(self.tenant == Some(false), why)
             }
-            Oracle { .. } => self.require_unscripted().and(self.require_cluster().map(drop)),
-            NothingLeft { .. } => self.require_deleted(VolumeRetention::Deleted),
-            OnlyVolumesLeft { .. } => self.require_deleted(VolumeRetention::Kept),
+            Oracle { .. } => self.require_unscripted_mode().and(self.require_cluster().map(drop)),
+            NothingLeft { .. } => self.require_cluster_deleted(VolumeRetention::Deleted),
+            OnlyVolumesLeft { .. } => self.require_cluster_deleted(VolumeRetention::Kept),
             Condition { .. } | StatusNames { .. } => self.require_cluster().map(drop),
             BackedUp { .. }
             | BackupNames { .. }
@@ -306,7 +306,7 @@ impl ScenarioState {
         require_or_error(!self.guest || size == 0, why)
     }
 
-    fn require_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
+    fn require_cluster_deleted(&self, volumes: VolumeRetention) -> Result<(), String> {
         let why = "the cluster was not deleted before this point: add `delete the cluster` first";
         require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {

@@ -49,7 +49,9 @@ pub(super) fn check_real_time_support(
         EnvironmentSetting::TwoOperators => !runs_our_operator,
         _ => false,
     };
-    let Some(setting) = environment.settings().find(is_unsupported) else { return Ok(()) };
+    let Some(setting) = environment.non_default_settings().find(is_unsupported) else {
+        return Ok(());
+    };
     let why = format!("--world {world_name} does not support the scenario line `{setting}`");
     Err(WorldSetupError(why))
 }
@@ -60,7 +62,7 @@ mod tests {
     use crate::scenario::parse;
 
     #[test]
-    fn heading_settings_become_simulator_options() {
+    fn scenario_settings_become_simulator_options() {
         let text = "cluster demo: size 1, version 3.6.16\nthere are 6 worker nodes\n\
             worker nodes have the taint dedicated=etcd:NoSchedule\nnode clocks are off by up to 5s\n\
             Kubernetes is 10 times slower\nDNS answers are cached for 30s\npackets take up to 10ms\n\
@@ -74,13 +76,13 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_heading_keeps_the_defaults_of_the_simulator() {
+    fn default_setup_keeps_simulator_defaults() {
         let options = world_options(&KubernetesSetup::default(), Seed(1));
         assert_eq!(format!("{options:?}"), format!("{:?}", WorldOptions::new(Seed(1))));
     }
 
     #[test]
-    fn real_time_world_names_the_unsupported_setting() {
+    fn error_quotes_the_unsupported_setting() {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
         assert!(check_real_time_support("process", &environment, true).is_ok());
         let error = check_real_time_support("serve", &environment, false).expect_err("a refusal");

@@ -15,7 +15,7 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{
     planted_bug::spawn_planted_bug_tasks,
     replicas,
-    shipped_roles::{describe_rbac_denial, enforce_shipped_roles},
+    shipped_roles::{describe_rbac_denial, enforce_operator_rbac},
     simulated::OperatorStartResult,
     world_setup_error,
 };
@@ -38,7 +38,7 @@ pub(super) fn start(
     world.install_crds().map_err(|why| world_setup_error("install the CRD", why))?;
     // A planted bug may make requests that the correct operator needs no permission for.
     if request.planted.is_none() {
-        enforce_shipped_roles(world)?;
+        enforce_operator_rbac(world)?;
     }
     if request.scenario.surroundings.environment.two_operators {
         return replicas::start_replicated_operator(world, request, interceptor);

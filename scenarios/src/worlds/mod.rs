@@ -67,7 +67,7 @@ pub enum PreparedWorld {
 /// Some environments need a sandbox. Preparing one reruns the whole command in a sandboxed child process, so the parent
 /// gets only the child's exit code.
 #[derive(Debug)]
-pub enum PrepareOutcome {
+pub enum WorldSetupOutcome {
     /// The environment is ready, and the current process should run the scenarios in it.
     Here(PreparedWorld),
     /// The scenarios already ran in a sandboxed child process, which exited with this code.
@@ -84,15 +84,15 @@ pub fn prepare_world(
     kind: WorldKind,
     etcd_path: Option<&Path>,
     kube: &KubeOptions,
-) -> Result<PrepareOutcome, WorldSetupError> {
+) -> Result<WorldSetupOutcome, WorldSetupError> {
     match kind {
-        WorldKind::Sim => Ok(PrepareOutcome::Here(PreparedWorld::Sim)),
+        WorldKind::Sim => Ok(WorldSetupOutcome::Here(PreparedWorld::Sim)),
         WorldKind::Process => prepare_process(etcd_path),
         WorldKind::Serve => Err(WorldSetupError(
             "--world serve works only with `scenarios run --operator COMMAND --adapter FILE`"
                 .to_owned(),
         )),
-        WorldKind::Kube => prepare_kube(kube),
+        WorldKind::Kube => prepare_kube_world(kube),
     }
 }
 
@@ -100,21 +100,25 @@ fn world_setup_error(operation: &str, cause: impl Display) -> WorldSetupError {
     WorldSetupError(format!("failed to {operation}: {cause}"))
 }
 
-fn prepare_kube(options: &KubeOptions) -> Result<PrepareOutcome, WorldSetupError> {
+fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldSetupError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| world_setup_error("start the async runtime", error))?;
     // Fail early if no cluster is configured or reachable.
     drop(runtime.block_on(KubeConnection::open(options))?);
     let commands = options.commands.as_deref().map(HostCommandTable::from_file).transpose();
     let commands = commands.map_err(WorldSetupError)?.unwrap_or_default();
-    Ok(PrepareOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
+    Ok(WorldSetupOutcome::Here(PreparedWorld::Kube { options: options.clone(), commands }))
 }
 
 #[cfg(target_os = "linux")]
-fn prepare_process(etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+fn prepare_process(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
     let program =
         EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
-    prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign: None })
+    prepare_sandboxed_world(|enclosure| PreparedWorld::Process {
+        enclosure,
+        program,
+        foreign: None,
+    })
 }
 
 /// Prepares `--world serve` or `--world process` for testing a third-party operator. `operator` is the shell command
@@ -129,24 +133,24 @@ pub fn prepare_with_operator(
     etcd_path: Option<&Path>,
     adapter: &Arc<Adapter>,
     (operator, second_build): (&str, Option<&str>),
-) -> Result<PrepareOutcome, WorldSetupError> {
+) -> Result<WorldSetupOutcome, WorldSetupError> {
     let foreign = Box::new(ThirdPartyOperator::from_commands(adapter, operator, second_build)?);
     if kind != WorldKind::Process {
-        return prepare_in_namespaces(|enclosure| PreparedWorld::Serve { enclosure, foreign });
+        return prepare_sandboxed_world(|enclosure| PreparedWorld::Serve { enclosure, foreign });
     }
     let program =
         EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     let foreign = Some(foreign);
-    prepare_in_namespaces(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
+    prepare_sandboxed_world(|enclosure| PreparedWorld::Process { enclosure, program, foreign })
 }
 
 #[cfg(target_os = "linux")]
-fn prepare_in_namespaces(
+fn prepare_sandboxed_world(
     build_world: impl FnOnce(NamespaceSandbox) -> PreparedWorld,
-) -> Result<PrepareOutcome, WorldSetupError> {
+) -> Result<WorldSetupOutcome, WorldSetupError> {
     match enter_sandbox().map_err(|error| WorldSetupError(error.to_string()))? {
-        ProcessRole::Inside(enclosure) => Ok(PrepareOutcome::Here(build_world(enclosure))),
-        ProcessRole::Outside(code) => Ok(PrepareOutcome::Elsewhere(code)),
+        ProcessRole::Inside(enclosure) => Ok(WorldSetupOutcome::Here(build_world(enclosure))),
+        ProcessRole::Outside(code) => Ok(WorldSetupOutcome::Elsewhere(code)),
     }
 }
 

@@ -103,14 +103,14 @@ impl OperatorDeployment {
     }
 
     /// Returns the replica that faults target: the leader, or the first replica if there is no leader.
-    fn fault_target_replica(&self) -> &Operator {
+    fn leader_or_first_replica(&self) -> &Operator {
         self.leader().unwrap_or(&self.operators[0])
     }
 }
 
 impl OperatorUnderTest for ReplicatedOperator {
     fn host(&self) -> HostId {
-        self.deployment.fault_target_replica().host()
+        self.deployment.leader_or_first_replica().host()
     }
 
     fn hosts(&self) -> Vec<HostId> {
@@ -134,7 +134,7 @@ impl OperatorUnderTest for ReplicatedOperator {
     }
 
     fn kill(&self) {
-        self.deployment.fault_target_replica().kill(KillMode::Process);
+        self.deployment.leader_or_first_replica().kill(KillMode::Process);
     }
 
     fn keep_away(&self, away: bool) {

@@ -8,7 +8,7 @@ use simulator::{determinism::run_with_fixed_entropy, world::World};
 
 use super::{replicas::LEASE_NAMESPACE, world_setup_error};
 
-pub(super) fn enforce_shipped_roles(world: &World) -> Result<(), WorldSetupError> {
+pub(super) fn enforce_operator_rbac(world: &World) -> Result<(), WorldSetupError> {
     static MANIFEST: LazyLock<Result<Vec<Value>, String>> = LazyLock::new(|| {
         let text = include_str!("../../../kind-config/operator/operator.yaml");
         run_with_fixed_entropy(|| serde_saphyr::from_multiple(text).map_err(|why| why.to_string()))

@@ -48,7 +48,7 @@ use crate::{
 };
 
 /// The delay between attempts to bind the API server's port after its process was killed.
-const BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
+const PORT_BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
@@ -349,7 +349,7 @@ async fn start_api_server(
         if !matches!(&started, Err(error) if error.kind() == ErrorKind::AddrInUse) {
             break;
         }
-        sleep(BIND_RETRY_DELAY).await;
+        sleep(PORT_BIND_RETRY_DELAY).await;
         started = kubernetes.start_api_server().await;
     }
     started.map_err(|error| WorldOperationError::Host {

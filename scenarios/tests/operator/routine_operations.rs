@@ -7,7 +7,9 @@ use kube::{
     ResourceExt,
     api::{DeleteParams, Patch, PatchParams},
 };
-use operator::{api::PAUSED_ANNOTATION, resources::stateful_set::REPLACEABLE_ANNOTATION};
+use operator::{
+    api::PAUSED_ANNOTATION, resources::stateful_set::PVC_REPLACEMENT_ALLOWED_ANNOTATION,
+};
 use serde_json::json;
 use simulator::determinism::simulate;
 use tokio::time::sleep;
@@ -90,8 +92,9 @@ fn a_smaller_volume_that_an_earlier_release_rejected_changes_nothing() {
         // The pause keeps this operator from seeing the PVC, as an earlier release left it, match the spec.
         stage.annotate(PAUSED_ANNOTATION, "true").await;
         stage.until("paused", async || stage.condition("Progressing").await.1 == "Paused").await;
-        let patch =
-            Patch::Merge(json!({"metadata": {"annotations": {REPLACEABLE_ANNOTATION: null}}}));
+        let patch = Patch::Merge(
+            json!({"metadata": {"annotations": {PVC_REPLACEMENT_ALLOWED_ANNOTATION: null}}}),
+        );
         let (claims, claim) = (stage.objects::<PersistentVolumeClaim>(), stage.claim_of(0).await);
         claims.patch(&claim, &PatchParams::default(), &patch).await.expect("a PVC");
         stage.edit(json!({"storage": {"size": "1Gi"}})).await;

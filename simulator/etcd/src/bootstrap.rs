@@ -101,7 +101,7 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
     let commit = data.log.last_entry_index() + entries.len() as u64;
     let hard_state = Some(HardState { commit, ..hard_state });
     data.log.write(&LogWrite { hard_state, entries, snapshot: None });
-    data.mark_synced();
+    data.mark_commit_index_durable();
 }
 
 fn conf_change_entry(change: &Change, index: u64, term: u64) -> Entry {

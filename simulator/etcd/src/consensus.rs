@@ -21,12 +21,12 @@ pub(super) struct RaftNode {
     node: RawNode<RaftLog>,
     dir: DataDirHandle,
     seed: u64,
-    syncing: Option<PendingSync>,
+    syncing: Option<PendingFsync>,
     written_commit: u64,
 }
 
 /// A log write that is waiting for its disk sync, with the Raft output that is held back until the sync completes.
-struct PendingSync {
+struct PendingFsync {
     ready: u64,
     must_sync: bool,
     write: LogWrite,
@@ -91,13 +91,13 @@ impl RaftNode {
 
     /// Sets [`Self::written_commit_index`] to the current commit index. Call this on a member's first start, because
     /// creating the data directory has already written that index to disk.
-    pub(super) fn mark_log_created(&mut self) {
+    pub(super) fn mark_commit_index_written(&mut self) {
         self.written_commit = self.commit_index();
     }
 
     pub(super) fn tick(&mut self) {
         // A sole voter wins its election immediately, and raft-rs requires its log to be synced by then.
-        if self.is_only_voter() && self.is_syncing() && !self.is_leader() {
+        if self.is_only_voter() && self.is_fsync_in_progress() && !self.is_leader() {
             return;
         }
         self.node.tick();
@@ -220,25 +220,25 @@ impl RaftNode {
         }
         self.node.mut_store().write(&write);
         self.node.advance_append_async(ready);
-        self.syncing = Some(PendingSync { ready: number, must_sync, write, then });
+        self.syncing = Some(PendingFsync { ready: number, must_sync, write, then });
         if !must_sync {
-            now.merge(self.finish_sync());
+            now.merge(self.finish_fsync());
         }
         Some(now)
     }
 
-    /// Whether an fsync of the Raft log is in progress. [`Self::finish_sync`] completes it.
-    pub(super) fn is_syncing(&self) -> bool {
+    /// Whether an fsync of the Raft log is in progress. [`Self::finish_fsync`] completes it.
+    pub(super) fn is_fsync_in_progress(&self) -> bool {
         self.syncing.is_some()
     }
 
     /// Completes the current fsync of the Raft log, and returns the Raft output that was held back until then.
-    pub(super) fn finish_sync(&mut self) -> RaftOutput {
+    pub(super) fn finish_fsync(&mut self) -> RaftOutput {
         let Some(syncing) = self.syncing.take() else { return RaftOutput::default() };
         self.dir.update(|dir| {
             dir.log.write(&syncing.write);
             if syncing.must_sync {
-                dir.mark_synced();
+                dir.mark_commit_index_durable();
             }
         });
         self.node.on_persist_ready(syncing.ready);

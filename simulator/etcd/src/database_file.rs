@@ -28,7 +28,7 @@ const USERS_BUCKET: &str = "authUsers";
 const ROLES_BUCKET: &str = "authRoles";
 /// Buckets that every etcd database has, and that the simulator leaves empty.
 const EMPTY_BUCKETS: [&str; 2] = ["members", "members_removed"];
-const SIMULATOR_BUCKET: &str = "simulated";
+const SYNTHETIC_DATA_BUCKET: &str = "simulated";
 
 const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 const STORAGE_VERSION_KEY: &str = "storageVersion";
@@ -84,7 +84,7 @@ pub(super) fn encode_database(
     if state.store.synthetic_bytes() > 0 {
         let synthetic =
             new_bucket_row(SYNTHETIC_DATA_SIZE_KEY, state.store.synthetic_bytes().to_be_bytes());
-        bucket(SIMULATOR_BUCKET, &mut std::iter::once(synthetic));
+        bucket(SYNTHETIC_DATA_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
     [&head[..], &pages, &last].concat()
@@ -96,7 +96,7 @@ fn alarm_row(alarm: &PbAlarmMember) -> Row {
 
 /// Returns the rows of the `meta` bucket, sorted by key.
 fn meta_rows(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<Row> {
-    let compacted = Revision { main: state.store.compacted(), ..Revision::default() };
+    let compacted = Revision { main: state.store.compact_revision(), ..Revision::default() };
     let mut rows = Vec::new();
     if compacted.main > 0 {
         rows.push(new_bucket_row(FINISHED_COMPACTION_KEY, compacted.to_bytes()));
@@ -171,10 +171,10 @@ async fn read_state_dump(
         (read_bucket(database, AUTH_BUCKET).await?, read_bucket(database, USERS_BUCKET).await?);
     let auth = AuthStore::from_rows(&own, &users, &read_bucket(database, ROLES_BUCKET).await?);
     dump.auth = Some(auth.ok_or(DecodeStateError::Row(AUTH_BUCKET))?);
-    if let Some(synthetic) = read_bucket(database, SIMULATOR_BUCKET).await?.pop() {
+    if let Some(synthetic) = read_bucket(database, SYNTHETIC_DATA_BUCKET).await?.pop() {
         let bytes = synthetic.value.as_ref().try_into();
         dump.synthetic =
-            i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(SIMULATOR_BUCKET))?);
+            i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(SYNTHETIC_DATA_BUCKET))?);
     }
     Ok((dump, scheduled))
 }

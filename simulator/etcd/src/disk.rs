@@ -63,7 +63,7 @@ pub(super) struct DataDir {
 impl DataDir {
     /// Marks the current commit index as flushed to disk, so that it survives a crash. Call this after an fsync or a
     /// clean shutdown.
-    pub(super) fn mark_synced(&mut self) {
+    pub(super) fn mark_commit_index_durable(&mut self) {
         self.synced_commit = self.log.hard_state().commit;
     }
 }

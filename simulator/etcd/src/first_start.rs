@@ -53,7 +53,7 @@ pub(super) async fn create_initial_data_dir(
         return Err(format!("initial cluster {} has duplicate url", config.initial_cluster));
     }
     if config.existing {
-        join_existing(process, config, version, &cluster).await
+        join_existing_cluster(process, config, version, &cluster).await
     } else {
         check_advertised_peer_urls(process, config, own_urls).await?;
         bootstrap_new_cluster(process, config, &cluster).await
@@ -80,7 +80,7 @@ async fn bootstrap_new_cluster(
 }
 
 /// Joins an existing cluster, taking the member ID from that cluster's member list.
-async fn join_existing(
+async fn join_existing_cluster(
     process: &Process,
     config: &Config,
     version: Version,

@@ -149,7 +149,7 @@ impl Membership {
     /// Whether the cluster would keep its quorum after adding a voter. Only voters that have started at least once
     /// count as available, so the new voter does not. As an exception, a sole voter that has started may add a second.
     pub(super) fn can_add_voter(&self) -> bool {
-        let (voters, started) = self.count_voters(None);
+        let (voters, started) = self.count_total_and_started_voters(None);
         // The exception lets a restored single-member cluster grow again.
         (started == 1 && voters == 1) || started >= quorum(voters + 1)
     }
@@ -157,19 +157,19 @@ impl Membership {
     /// Whether the cluster would keep its quorum after removing voter `id`. Only voters that have started at least once
     /// count as available.
     pub(super) fn can_remove_voter(&self, id: u64) -> bool {
-        let (voters, started) = self.count_voters(Some(id));
+        let (voters, started) = self.count_total_and_started_voters(Some(id));
         started >= quorum(voters)
     }
 
     /// Whether the cluster would keep its quorum after promoting a learner. The learner counts as available, as does
     /// each voter that has started at least once.
     pub(super) fn can_promote_learner(&self) -> bool {
-        let (voters, started) = self.count_voters(None);
+        let (voters, started) = self.count_total_and_started_voters(None);
         started + 1 >= quorum(voters + 1)
     }
 
     /// Returns (number of voters, number of voters that have ever started), leaving out the member `excluded`.
-    fn count_voters(&self, excluded: Option<u64>) -> (usize, usize) {
+    fn count_total_and_started_voters(&self, excluded: Option<u64>) -> (usize, usize) {
         let counted = || self.voters().filter(|member| Some(member.id) != excluded);
         (counted().count(), counted().filter(|member| !member.name.is_empty()).count())
     }

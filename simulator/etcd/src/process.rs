@@ -219,7 +219,7 @@ impl Process {
         self.trace.record(&self.trace_name, event);
     }
 
-    pub(super) fn count_call(&self, method: &'static str) {
+    pub(super) fn record_grpc_call(&self, method: &'static str) {
         *self.shared.calls.lock().entry(method).or_default() += 1;
     }
 
@@ -299,7 +299,7 @@ impl Process {
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
 
-    pub(super) fn read_launch_time_file(&self, path: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn read_file_as_of_launch(&self, path: &str) -> Result<Vec<u8>, String> {
         let found = self.shared.first_files.get(path).cloned();
         found.ok_or_else(|| format!("open {path}: no such file or directory"))
     }
@@ -335,7 +335,7 @@ impl Process {
     }
 
     /// Returns the bandwidth of a connection in bytes per second.
-    pub(super) fn bandwidth(&self) -> u64 {
+    pub(super) fn bandwidth_bytes_per_second(&self) -> u64 {
         self.net.bandwidth()
     }
 

@@ -83,7 +83,7 @@ pub fn restore(
     }
     let mut state = ReplicatedState::from_snapshot_dump(dump);
     // A real member finishes the scheduled compaction when it starts.
-    if scheduled > state.store.compacted() {
+    if scheduled > state.store.compact_revision() {
         let compacted = state.store.compact(scheduled);
         compacted.map_err(|failure| RestoreError::Database(failure.to_string()))?;
     }

@@ -81,8 +81,8 @@ impl ReplicatedState {
         if let Some(caller) = &command.caller {
             self.authorize(caller, op)?;
         }
-        self.check_corrupt_alarm(op)?;
-        self.check_no_space_alarm(op)?;
+        self.check_corrupt_alarm_allows(op)?;
+        self.check_nospace_alarm_allows(op)?;
         match op {
             Op::Put(put) => {
                 self.check_lease_exists(put.lease)?;
@@ -149,7 +149,7 @@ impl ReplicatedState {
             Op::Delete(delete) => self.authorize_delete(caller, delete),
             Op::Txn(txn) => self.authorize_txn(caller, txn),
             Op::LeaseRevoke(revoke) => self.authorize_lease_write(caller, revoke.id),
-            Op::Auth(change) if !change.is_login() => self.auth.check_root(caller),
+            Op::Auth(change) if !change.is_login() => self.auth.check_root_role(caller),
             _ => Ok(()),
         }
     }
@@ -193,7 +193,7 @@ impl ReplicatedState {
 
     /// Checks that the caller can write every key attached to a lease, because revoking it deletes them.
     pub(super) fn authorize_lease_write(&self, caller: &AuthInfo, lease: i64) -> AuthResult {
-        if lease == 0 || self.auth.check_root(caller).is_ok() {
+        if lease == 0 || self.auth.check_root_role(caller).is_ok() {
             return Ok(());
         }
         let mut keys = self.keys_attached_to_lease(lease).into_iter();
@@ -203,7 +203,7 @@ impl ReplicatedState {
     /// Checks that the caller can read every key attached to a lease.
     pub(super) fn authorize_lease_read(&self, caller: &AuthInfo, lease: i64) -> AuthResult {
         self.auth.check_authenticated(caller)?;
-        if self.auth.check_root(caller).is_ok() {
+        if self.auth.check_root_role(caller).is_ok() {
             return Ok(());
         }
         let mut keys = self.keys_attached_to_lease(lease).into_iter();
@@ -217,7 +217,7 @@ impl ReplicatedState {
     }
 
     /// Rejects changes to keys and leases while any member has a CORRUPT alarm.
-    fn check_corrupt_alarm(&self, op: &Op) -> Result<(), Failure> {
+    fn check_corrupt_alarm_allows(&self, op: &Op) -> Result<(), Failure> {
         use Op::*;
         let changes_data =
             matches!(op, Put(_) | Delete(_) | Txn(_) | Compact(_) | LeaseGrant(_) | LeaseRevoke(_));
@@ -225,7 +225,7 @@ impl ReplicatedState {
     }
 
     /// Rejects puts, transactions with puts, and lease grants while a NOSPACE alarm is active.
-    fn check_no_space_alarm(&self, op: &Op) -> Result<(), Failure> {
+    fn check_nospace_alarm_allows(&self, op: &Op) -> Result<(), Failure> {
         let grows = match op {
             Op::Put(_) | Op::LeaseGrant(_) => true,
             Op::Txn(txn) => super::store::txn_puts(txn),
@@ -295,7 +295,7 @@ impl ReplicatedState {
             cluster_version: self.cluster_version.clone().unwrap_or_default(),
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
-            compacted: self.store.compacted(),
+            compacted: self.store.compact_revision(),
             synthetic: self.store.synthetic_bytes(),
             is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),

@@ -37,7 +37,7 @@ impl StatusSnapshot {
             learner: member.is_learner(),
             applied: member.applied_index(),
             revision: state.store.revision(),
-            database: member.db_size(),
+            database: member.db_size_bytes(),
             version: member.version().to_string(),
             members: listed.map(|it| (it.id, it.name, it.is_learner)).collect(),
         }

@@ -66,7 +66,7 @@ pub(super) fn server_config(
     let builder = match &tls.trusted_ca_file {
         None => builder.with_no_client_auth(),
         Some(path) => {
-            let roots = parse_root_store(&process.read_launch_time_file(path)?);
+            let roots = parse_root_store(&process.read_file_as_of_launch(path)?);
             let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
             builder.with_client_cert_verifier(verifier.build().map_err(|it| it.to_string())?)
         }
@@ -83,7 +83,7 @@ fn peer_client_config(process: &Process, tls: Option<&PeerTls>) -> Result<Client
     let (certificate, key) = &tls.client;
     let (chain, key) = load_key_pair(process, certificate, key)?;
     let trusted = tls.server.trusted_ca_file.as_ref();
-    let trusted = trusted.map(|path| process.read_launch_time_file(path)).transpose()?;
+    let trusted = trusted.map(|path| process.read_file_as_of_launch(path)).transpose()?;
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(|error| error.to_string())?;
     let builder = builder.with_root_certificates(parse_root_store(&trusted.unwrap_or_default()));

@@ -16,9 +16,9 @@ use crate::{
     dns::DnsZone,
     firewall::Firewall,
     kubelet::{
-        ContainerRuns, Kubelets,
+        Kubelets, RecentContainerIds,
         backoff::Backoff,
-        probe::{Probe, ProbeKind, ProbeSettings, ProbeTarget, UnsupportedSpec},
+        probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedSpec},
     },
     object::ObjectKey,
     proxy::Proxy,
@@ -51,13 +51,14 @@ pub mod control_plane {
     #[deprecated]
     pub use crate::control_plane::ControlPlaneOptions as Options;
     #[deprecated]
-    pub use crate::control_plane::service_backend as backend;
+    pub use crate::control_plane::pick_service_backend as backend;
     #[deprecated]
     pub use crate::control_plane::volume_node_affinity as node_affinity;
     #[deprecated]
     pub use crate::control_plane::{
-        ClusterTopology as Places, ControlPlaneTaskSignals as Calls, SharedRuntime as Shared,
-        VolumeTopology as Reach, container_log_callback as logs, run_control_plane as drive,
+        ClusterTopology as Places, ControlPlaneTaskSignals as Calls,
+        SharedContainerRuntime as Shared, VolumeTopology as Reach, container_log_callback as logs,
+        run_control_plane as drive,
     };
 }
 
@@ -131,7 +132,7 @@ pub mod controllers_scheduler_tolerations {
     #[deprecated]
     pub use crate::controllers::scheduler::tolerations::TolerationPeriod as Tolerated;
     #[deprecated]
-    pub use crate::controllers::scheduler::tolerations::no_execute_toleration as tolerated_for;
+    pub use crate::controllers::scheduler::tolerations::no_execute_toleration_period as tolerated_for;
     #[deprecated]
     pub use crate::controllers::scheduler::tolerations::taint_allows_scheduling as admits;
 }
@@ -145,7 +146,7 @@ pub mod controllers_timings {
 
 pub mod controllers_unmodelled {
     #[deprecated]
-    pub use crate::controllers::unmodelled::UnmodelledKindWarner as Unmodelled;
+    pub use crate::controllers::unmodelled::UnmodelledJobReporter as Unmodelled;
 }
 
 pub mod controllers_volumes {
@@ -157,12 +158,14 @@ pub mod controllers_volumes {
 
 pub mod kubelet {
     #[deprecated]
-    pub use crate::kubelet::ContainerRuns as Runs;
-    #[deprecated]
     pub use crate::kubelet::NodePowerState as Power;
+    #[deprecated]
+    pub use crate::kubelet::RecentContainerIds as Runs;
 }
 
 pub mod kubelet_container_status {
+    #[deprecated]
+    pub use crate::kubelet::container_status::ReportedContainerStatus as ContainerView;
     #[deprecated]
     pub use crate::kubelet::container_status::{
         ContainerExit as Ended, ReportedState as Shown, TerminationCause as Cause,
@@ -185,7 +188,7 @@ pub mod kubelet_environment {
 pub mod kubelet_probe {
     #[deprecated]
     pub use crate::kubelet::probe::{
-        ProbeKind as Purpose, ProbeSettings as Settings, ProbeTarget as Target,
+        ProbeKind as Purpose, ProbeSettings as Settings, ProbedContainerState as Target,
         UnsupportedSpec as Unusable,
     };
 }
@@ -198,8 +201,8 @@ pub mod kubelet_status {
 pub mod kubelet_volumes {
     #[deprecated]
     pub use crate::kubelet::volumes::{
-        MountError as NotMounted, container_mounts as mounts, receives_updates as follows,
-        resolve_volumes as contents,
+        MountError as NotMounted, container_mounts as mounts,
+        mount_receives_volume_updates as follows, resolve_volumes as contents,
     };
 }
 
@@ -220,6 +223,8 @@ pub mod schema {
 }
 
 pub mod selector {
+    #[deprecated]
+    pub use crate::selector::has_all_labels as matches_all;
     #[deprecated]
     pub use crate::selector::matches_expression as expression_holds;
 }
@@ -252,9 +257,9 @@ impl ApiServer {
         self.install_crd(now, definition)
     }
 
-    #[deprecated = "renamed to `churn_counts`"]
+    #[deprecated = "renamed to `create_delete_counts`"]
     pub fn lives(&self) -> &BTreeMap<String, CreateDeleteCounts> {
-        self.churn_counts()
+        self.create_delete_counts()
     }
 
     #[deprecated = "renamed to `set_admission_add_ons`"]
@@ -282,7 +287,7 @@ impl ControlPlane {
     }
 
     #[deprecated = "renamed to `container_instances`"]
-    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> RecentContainerIds {
         self.container_instances(namespace, pod, container)
     }
 }
@@ -346,9 +351,9 @@ impl Kubelets {
         self.remove_node(api, runtime, notes, now, node)
     }
 
-    #[deprecated = "renamed to `container_runs`"]
-    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
-        self.container_runs(namespace, pod, container)
+    #[deprecated = "renamed to `recent_container_ids`"]
+    pub fn runs(&self, namespace: &str, pod: &str, container: &str) -> RecentContainerIds {
+        self.recent_container_ids(namespace, pod, container)
     }
 
     #[deprecated = "renamed to `last_heartbeats_of_down_nodes`"]
@@ -378,7 +383,7 @@ impl Probe {
     }
 
     #[deprecated = "renamed to `start_attempt`"]
-    pub fn begin(&mut self, target: ProbeTarget, token: u64, now: Timestamp) -> bool {
+    pub fn begin(&mut self, target: ProbedContainerState, token: u64, now: Timestamp) -> bool {
         self.start_attempt(target, token, now)
     }
 
@@ -409,9 +414,9 @@ impl ProbeKind {
         self.spec_field()
     }
 
-    #[deprecated = "renamed to `event_name`"]
+    #[deprecated = "renamed to `display_name`"]
     pub fn title(self) -> &'static str {
-        self.event_name()
+        self.display_name()
     }
 }
 
@@ -518,14 +523,14 @@ impl<'a> ControllerClient<'a> {
 }
 
 impl<'a> ScaleFieldOwnership<'a> {
-    #[deprecated = "renamed to `copy_to_scale`"]
+    #[deprecated = "renamed to `copy_owners_to_scale`"]
     pub fn in_scale(&self, scale: Value) -> Value {
-        self.copy_to_scale(scale)
+        self.copy_owners_to_scale(scale)
     }
 
-    #[deprecated = "renamed to `copy_to_object`"]
+    #[deprecated = "renamed to `copy_owners_to_object`"]
     pub fn into_object(self, scale: &Value, api_version: &str, object: &mut Value) {
-        self.copy_to_object(scale, api_version, object)
+        self.copy_owners_to_object(scale, api_version, object)
     }
 
     #[deprecated = "renamed to `from_object`"]
@@ -708,4 +713,11 @@ pub mod api_condition {
     pub use crate::api::condition::has_true_condition as is_true;
     #[deprecated]
     pub use crate::api::condition::upsert_condition as set;
+}
+
+impl crate::schema::TypeSchema {
+    #[deprecated = "renamed to `for_unknown_kind`"]
+    pub fn deduced() -> Self {
+        Self::for_unknown_kind()
+    }
 }

@@ -30,7 +30,7 @@ pub struct Firewall {
     policies: BTreeMap<ObjectKey, Arc<Value>>,
     nodes: BTreeMap<IpAddr, String>,
     /// Placeholder pod objects for simulated hosts that are not pods, by IP address. They give each host a namespace
-    /// and labels that a NetworkPolicy can select. See [`Self::add_workload`].
+    /// and labels that a NetworkPolicy can select. See [`Self::register_host_as_pod`].
     workloads: BTreeMap<IpAddr, Arc<Value>>,
 }
 
@@ -43,7 +43,7 @@ impl Firewall {
 
     /// Lets NetworkPolicy rules select a simulated host that is not a pod. The firewall treats `ip` as the address of a
     /// pod with the given namespace and labels.
-    pub fn add_workload(&mut self, ip: IpAddr, namespace: &str, labels: &Value) {
+    pub fn register_host_as_pod(&mut self, ip: IpAddr, namespace: &str, labels: &Value) {
         let pod = json!({"metadata": {"namespace": namespace, "labels": labels}});
         self.workloads.insert(ip, Arc::new(pod));
     }
@@ -202,8 +202,8 @@ mod tests {
         let ip = |last| IpAddr::from([10, 1, 0, last]);
         firewall.add_node(ip(1), "node-a");
         firewall.add_node(ip(2), "node-b");
-        firewall.add_workload(ip(3), "default", &json!({"app": "op"}));
-        firewall.add_workload(ip(4), "default", &json!({"app": "x"}));
+        firewall.register_host_as_pod(ip(3), "default", &json!({"app": "op"}));
+        firewall.register_host_as_pod(ip(4), "default", &json!({"app": "x"}));
         let member = SocketAddr::new(MEMBER.parse().expect("an IP"), 2381);
         let admitted = [1, 2, 3, 4].map(|last| firewall.allows_connection(ip(last), member));
         assert_eq!(admitted, [true, false, true, false]);

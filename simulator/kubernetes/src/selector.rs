@@ -10,13 +10,13 @@ use serde_json::Value;
 pub fn selects(selector: &Value, labels: &Value) -> bool {
     let mut expressions = selector["matchExpressions"].as_array().into_iter().flatten();
     selector.is_object()
-        && matches_all(&selector["matchLabels"], labels)
+        && has_all_labels(&selector["matchLabels"], labels)
         && expressions.all(|entry| matches_expression(entry, labels))
 }
 
 /// Whether `labels` contains every key-value pair of `required`, such as a Service's selector.
 #[must_use]
-pub fn matches_all(required: &Value, labels: &Value) -> bool {
+pub fn has_all_labels(required: &Value, labels: &Value) -> bool {
     required.as_object().is_none_or(|pairs| pairs.iter().all(|(key, value)| labels[key] == *value))
 }
 

@@ -19,7 +19,7 @@ const PORT: u16 = 2379;
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORT_DELAY: Duration = Duration::from_millis(150);
 
-fn run_on_sim<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
+fn run_on_simulated_network<F: Future<Output = ()>>(case: impl FnOnce(AnyNet) -> F + Send) {
     simulate(1, async |simulation| case(Arc::new(simulation.net)).await).unwrap();
 }
 
@@ -78,7 +78,7 @@ async fn bytes_make_a_round_trip(net: AnyNet) {
     assert_eq!(echo_round_trip(&mut stream, "again").await.unwrap(), "again");
 }
 
-async fn megabytes_arrive_whole(net: AnyNet) {
+async fn a_large_transfer_arrives_intact(net: AnyNet) {
     let (_, _, stream) = connected_pair(&net).await;
     let sent: Vec<u8> = (0..3_000_000_u32).map(|index| (index / 7).to_le_bytes()[0]).collect();
     let (mut reader, mut writer) = tokio::io::split(stream);
@@ -89,7 +89,7 @@ async fn megabytes_arrive_whole(net: AnyNet) {
     assert!(received == sent, "the data was corrupted in transit");
 }
 
-async fn a_reader_that_is_late_gets_everything(net: AnyNet) {
+async fn a_delayed_reader_receives_all_data(net: AnyNet) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let sender = async {
@@ -107,7 +107,7 @@ async fn a_reader_that_is_late_gets_everything(net: AnyNet) {
     timeout(IO_TIMEOUT, async { tokio::join!(sender, reader) }).await.unwrap();
 }
 
-async fn the_listener_sees_the_caller_s_address(net: AnyNet) {
+async fn the_listener_sees_the_client_address(net: AnyNet) {
     let (client, server) = (net.add_host("client").unwrap(), net.add_host("server").unwrap());
     let mut listener = net.bind(server, PORT).await.unwrap();
     let (dialled, accepted) = tokio::join!(dial(&net, client, server), listener.accept());
@@ -158,7 +158,7 @@ async fn writing_to_a_closed_stream_fails_in_the_end(net: AnyNet) {
     timeout(IO_TIMEOUT, writes).await.expect("writes to a closed connection never failed");
 }
 
-async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
+async fn a_killed_process_resets_and_refuses_connections(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
     echo_round_trip(&mut stream, "alive").await.unwrap();
     net.kill(server, KillMode::Process);
@@ -169,7 +169,7 @@ async fn a_killed_process_resets_its_peers_and_refuses(net: AnyNet) {
     assert_eq!(refused.err().unwrap().kind(), ErrorKind::ConnectionRefused);
 }
 
-async fn a_lost_node_is_silent(net: AnyNet) {
+async fn a_lost_node_never_responds(net: AnyNet) {
     let (client, server, mut stream) = connected_pair(&net).await;
     net.kill(server, KillMode::Node);
     let read = timeout(SHORT_DELAY, stream.read(&mut [0; 1])).await;
@@ -270,7 +270,7 @@ async fn a_partition_does_not_affect_other_hosts(net: AnyNet) {
     assert_eq!(echo_round_trip(&mut stream, "fine").await.unwrap(), "fine");
 }
 
-async fn a_removed_host_gives_its_address_back(net: AnyNet) {
+async fn removing_a_host_frees_its_address(net: AnyNet) {
     let mut seen = std::collections::BTreeSet::new();
     for _ in 0..300 {
         let host = net.add_host("short-lived").unwrap();
@@ -342,7 +342,7 @@ fn reachability_reflects_faults() {
 macro_rules! both {
     ($($case:ident),* $(,)?) => {
         mod sim {
-            $(#[test] fn $case() { super::run_on_sim(super::$case); })*
+            $(#[test] fn $case() { super::run_on_simulated_network(super::$case); })*
         }
         mod loopback {
             $(#[test] fn $case() { super::run_on_loopback(super::$case); })*
@@ -352,16 +352,16 @@ macro_rules! both {
 
 both!(
     bytes_make_a_round_trip,
-    megabytes_arrive_whole,
-    a_reader_that_is_late_gets_everything,
-    the_listener_sees_the_caller_s_address,
+    a_large_transfer_arrives_intact,
+    a_delayed_reader_receives_all_data,
+    the_listener_sees_the_client_address,
     a_host_reaches_itself,
     a_closed_port_refuses_connections,
     binding_a_used_port_fails,
     the_end_of_a_stream_is_seen,
     writing_to_a_closed_stream_fails_in_the_end,
-    a_killed_process_resets_its_peers_and_refuses,
-    a_lost_node_is_silent,
+    a_killed_process_resets_and_refuses_connections,
+    a_lost_node_never_responds,
     a_killed_host_runs_again,
     killing_a_host_aborts_its_tasks,
     a_paused_host_accepts_but_does_not_answer,
@@ -369,7 +369,7 @@ both!(
     a_partition_delays_connects_until_healed,
     a_caller_that_dies_while_it_dials_leaves_the_port_free,
     a_partition_does_not_affect_other_hosts,
-    a_removed_host_gives_its_address_back,
+    removing_a_host_frees_its_address,
     a_new_host_on_an_old_address_answers,
     active_faults_are_reported,
 );

@@ -21,7 +21,7 @@ use super::{BoxFuture, HostId};
 
 /// One run of a host, from its start until it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Boot {
+pub(super) struct HostBootId {
     pub(super) host: HostId,
     pub(super) number: u32,
 }
@@ -115,8 +115,8 @@ impl Hosts {
         self.0.lock().by_address.get(&ip).copied()
     }
 
-    pub(super) fn current_boot(&self, id: HostId) -> Boot {
-        Boot { host: id, number: self.0.lock().host(id).boot }
+    pub(super) fn current_boot_id(&self, id: HostId) -> HostBootId {
+        HostBootId { host: id, number: self.0.lock().host(id).boot }
     }
 
     /// Aborts the tasks that were registered for the host with [`Self::register_task`]. Also advances the host's boot
@@ -157,7 +157,7 @@ impl Hosts {
 
     /// Returns the state of `boot`'s host: running, paused, or killed since that boot. If the host is paused, the
     /// calling task is woken when the host resumes.
-    pub(super) fn run_state(&self, boot: Boot, context: &Context<'_>) -> HostRunState {
+    pub(super) fn run_state(&self, boot: HostBootId, context: &Context<'_>) -> HostRunState {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);
         let host = table.host_mut(boot.host);
@@ -174,7 +174,7 @@ impl Hosts {
     }
 
     /// Wraps a task so that it suspends while its host is paused, and ends when the host is killed.
-    pub(super) fn wrap_task(&self, boot: Boot, task: BoxFuture<()>) -> HostTask {
+    pub(super) fn wrap_task(&self, boot: HostBootId, task: BoxFuture<()>) -> HostTask {
         HostTask { hosts: self.clone(), boot, task }
     }
 
@@ -204,7 +204,7 @@ impl HostTable {
 /// Wraps a task that runs on a simulated host. Pausing the host suspends the task, and killing the host ends the task.
 pub(super) struct HostTask {
     hosts: Hosts,
-    boot: Boot,
+    boot: HostBootId,
     task: BoxFuture<()>,
 }
 
@@ -255,11 +255,11 @@ mod tests {
     fn an_earlier_boot_stays_dead_after_a_restart() {
         let hosts = hosts(1);
         let host = hosts.add("a").unwrap();
-        let (past, context) = (hosts.current_boot(host), Context::from_waker(Waker::noop()));
+        let (past, context) = (hosts.current_boot_id(host), Context::from_waker(Waker::noop()));
         assert_eq!(hosts.run_state(past, &context), HostRunState::Open);
         hosts.abort_tasks_of_killed_host(host);
         assert_eq!(hosts.run_state(past, &context), HostRunState::Dead);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
+        assert_eq!(hosts.run_state(hosts.current_boot_id(host), &context), HostRunState::Open);
     }
 
     #[test]
@@ -268,8 +268,8 @@ mod tests {
         let host = hosts.add("a").unwrap();
         let context = Context::from_waker(Waker::noop());
         hosts.pause(host);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Paused);
+        assert_eq!(hosts.run_state(hosts.current_boot_id(host), &context), HostRunState::Paused);
         hosts.abort_tasks_of_killed_host(host);
-        assert_eq!(hosts.run_state(hosts.current_boot(host), &context), HostRunState::Open);
+        assert_eq!(hosts.run_state(hosts.current_boot_id(host), &context), HostRunState::Open);
     }
 }

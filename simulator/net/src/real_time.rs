@@ -20,7 +20,7 @@ use crate::{
 /// If the tokio runtime cannot be created.
 pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -> io::Result<T> {
     let SimulationOptions { seed, net, keep_lines } = SimulationOptions::new(seed);
-    let installed = UninstallGuard(SimNet::new(net));
+    let installed = SimNetUninstallGuard(SimNet::new(net));
     let net = installed.0.clone();
     let mut builder = Builder::new_current_thread();
     #[cfg(tokio_unstable)]
@@ -40,9 +40,9 @@ pub fn run_in_real_time<T>(seed: u64, body: impl AsyncFnOnce(Simulation) -> T) -
 
 /// A guard that uninstalls this thread's simulated network when dropped, even during a panic. The guard must outlive
 /// the tokio runtime, whose tasks use the network.
-struct UninstallGuard(SimNet);
+struct SimNetUninstallGuard(SimNet);
 
-impl Drop for UninstallGuard {
+impl Drop for SimNetUninstallGuard {
     fn drop(&mut self) {
         self.0.uninstall();
     }

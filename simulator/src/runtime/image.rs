@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use object_store::{ObjectStoreExt, path::Path};
 
 use super::{
-    ContainerLaunchSpec, OneShotExit, OneShotProcess, Process, StartRequest,
+    ContainerLaunchSpec, ContainerStartRequest, OneShotExit, OneShotProcess, Process,
     hosts::PodHostsResolver,
 };
 use crate::{
@@ -25,7 +25,7 @@ pub trait Images: Send {
     ///
     /// # Errors
     /// If the image does not exist, or the command cannot be run.
-    fn start(&mut self, request: StartRequest) -> Result<Box<dyn Process>, StartFailed>;
+    fn start(&mut self, request: ContainerStartRequest) -> Result<Box<dyn Process>, StartFailed>;
 }
 
 /// Provides the images `REGISTRY/etcd:vX.Y.Z`, each of which runs a simulated etcd of that version.
@@ -45,8 +45,8 @@ pub struct EtcdImages {
 }
 
 impl Images for EtcdImages {
-    fn start(&mut self, request: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
-        let StartRequest { host, label, own_name, program } = request;
+    fn start(&mut self, request: ContainerStartRequest) -> Result<Box<dyn Process>, StartFailed> {
+        let ContainerStartRequest { host, label, own_name, program } = request;
         let version = self.image_version(&program.image)?;
         // The `registry.k8s.io` image does not contain `etcdutl`.
         let has_etcdutl = !program.image.starts_with("registry.k8s.io/");

@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 
 pub use image::{EtcdImages, Images};
 pub use one_shot::{OneShotExit, OneShotProcess};
-pub use program::{ContainerLaunchSpec, Process, StartRequest};
+pub use program::{ContainerLaunchSpec, ContainerStartRequest, Process};
 pub use stand_in::ImageSubstitute;
 
 use self::{stand_in::image_repository, volumes::Volumes};
@@ -346,7 +346,7 @@ impl ContainerRuntime for SimRuntime {
         mount: &str,
         files: &BTreeMap<String, Vec<u8>>,
     ) {
-        let files = volumes::with_absolute_paths(mount, files).collect();
+        let files = volumes::prefix_files_with_mount_path(mount, files).collect();
         if let Some(running) = self.inner.lock().containers.get(&container) {
             running.process.refresh_files(files);
         }
@@ -396,7 +396,7 @@ impl ContainerRuntime for SimRuntime {
     }
 
     fn delete_volume(&mut self, volume: &str) {
-        self.inner.lock().volumes.delete(volume);
+        self.inner.lock().volumes.delete_persistent_volume(volume);
     }
 }
 

@@ -22,7 +22,7 @@ pub struct ContainerLaunchSpec {
 }
 
 #[derive(Clone, Debug)]
-pub struct StartRequest {
+pub struct ContainerStartRequest {
     pub host: HostId,
     /// The pod's name, used to label the process's entries in the event trace.
     pub label: String,

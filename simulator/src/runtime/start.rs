@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ContainerLaunchSpec, ContainerState, ImageSubstitute, Process, RuntimeState, StartRequest,
-    idle_sidecar::IdleSidecar, stand_in::image_repository, start_failed_error, volumes,
+    ContainerLaunchSpec, ContainerStartRequest, ContainerState, ImageSubstitute, Process,
+    RuntimeState, idle_sidecar::IdleSidecar, stand_in::image_repository, start_failed_error,
+    volumes,
 };
 use crate::{
     kubernetes::runtime::{Container, ContainerId, StartFailed, Volume},
@@ -33,7 +34,7 @@ impl RuntimeState {
             files: self.files_visible_to_container(pod_uid, container),
             disks: self.volumes.mount(pod_uid, container),
         };
-        let start = StartRequest {
+        let start = ContainerStartRequest {
             host: pod.host,
             label: pod.sandbox.name.clone(),
             own_name: pod.sandbox.full_name.clone(),

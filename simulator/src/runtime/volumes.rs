@@ -41,7 +41,7 @@ impl Volumes {
     }
 
     /// Deletes a persistent volume. Later writes by a process that still has it mounted are lost.
-    pub(super) fn delete(&mut self, volume: &str) {
+    pub(super) fn delete_persistent_volume(&mut self, volume: &str) {
         if let Some(disk) = self.persistent.remove(volume) {
             disk.erase();
         }
@@ -57,13 +57,13 @@ pub(super) fn mounted_files(container: &Container) -> BTreeMap<String, Vec<u8>> 
     let mut files = BTreeMap::new();
     for (path, volume) in &container.mounts {
         if let Volume::Files(content) = volume {
-            files.extend(with_absolute_paths(path, content));
+            files.extend(prefix_files_with_mount_path(path, content));
         }
     }
     files
 }
 
-pub(super) fn with_absolute_paths<'a>(
+pub(super) fn prefix_files_with_mount_path<'a>(
     mount_path: &'a str,
     files: &'a BTreeMap<String, Vec<u8>>,
 ) -> impl Iterator<Item = (String, Vec<u8>)> + 'a {

@@ -110,7 +110,7 @@ impl StandaloneClusters {
     }
 
     /// Waits for the next member to exit. Never completes if none is left.
-    pub(super) async fn next_exit(&mut self) -> ExitedMember {
+    pub(super) async fn wait_for_next_member_exit(&mut self) -> ExitedMember {
         match self.exits.next().await {
             Some(exited) => exited,
             None => std::future::pending().await,

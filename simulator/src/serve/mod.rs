@@ -115,8 +115,8 @@ pub async fn serve_with_hosts_file(
         tokio::select! {
             _ = interrupt.recv() => break,
             _ = terminate.recv() => break,
-            () = sim.world.wait_for_crash() => return Err(ServeError::Broken),
-            member = clusters.next_exit() => {
+            () = sim.world.wait_for_control_plane_crash() => return Err(ServeError::Broken),
+            member = clusters.wait_for_next_member_exit() => {
                 let message = member.exit.last_words.last().cloned().unwrap_or_default();
                 let _ = writeln!(out, "{} exited with code {}: {message}", member.name, member.exit.code);
             }

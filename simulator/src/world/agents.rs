@@ -29,14 +29,14 @@ use super::{
     intercept_layer::InterceptorWithKillHook,
     interceptor::Interceptor,
     log_archiver::{self, HttpHandlerSlot, LogArchiverProcess},
-    operator::WorldClock,
+    operator::OperatorClockAdapter,
     resolver::WorldResolver,
 };
 use crate::{
     etcd::Disk,
     kubernetes::runtime::StartFailed,
     net::Net,
-    runtime::{EtcdImages, Images, OneShotExit, OneShotProcess, Process, StartRequest},
+    runtime::{ContainerStartRequest, EtcdImages, Images, OneShotExit, OneShotProcess, Process},
 };
 
 /// The operator's container image in simulated worlds.
@@ -73,7 +73,7 @@ enum OperatorSubcommand {
 }
 
 impl Images for EtcdAndAgentImages {
-    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
+    fn start(&mut self, start: ContainerStartRequest) -> Result<Box<dyn Process>, StartFailed> {
         if start.program.image != OPERATOR_IMAGE {
             return self.etcd.start(start);
         }
@@ -88,7 +88,8 @@ impl Images for EtcdAndAgentImages {
         let (disks, interceptor) = (start.program.disks, self.interceptor.get().cloned());
         let files = start.program.files;
         let volume_wrapper = self.volume_wrapper.get().cloned();
-        let dialer = PodDialer { connector: connector.clone(), interceptor: interceptor.clone() };
+        let dialer =
+            AgentEtcdDialer { connector: connector.clone(), interceptor: interceptor.clone() };
         let context = AgentContext {
             etcd: Arc::new(dialer),
             http: http_client(connector),
@@ -107,7 +108,7 @@ impl Images for EtcdAndAgentImages {
                 })
             }),
             variables: start.program.env,
-            clock: Arc::new(WorldClock(self.etcd.clock)),
+            clock: Arc::new(OperatorClockAdapter(self.etcd.clock)),
             serve: handler.http_server_starter(&self.net, start.host),
             stop,
         };
@@ -125,12 +126,12 @@ impl Images for EtcdAndAgentImages {
 
 type DialFuture<'a> = BoxFuture<'a, Result<Client, Error>>;
 
-struct PodDialer {
+struct AgentEtcdDialer {
     connector: Connector,
     interceptor: Option<Arc<dyn Interceptor>>,
 }
 
-impl PodDialer {
+impl AgentEtcdDialer {
     async fn connect_member(
         &self,
         host: &str,
@@ -154,7 +155,7 @@ impl PodDialer {
     }
 }
 
-impl Dial for PodDialer {
+impl Dial for AgentEtcdDialer {
     fn dial(&self, host: &str, port: u16) -> DialFuture<'_> {
         let host = host.to_owned();
         Box::pin(async move { self.connect_member(&host, port, None).await })
@@ -195,7 +196,7 @@ fn open_secret_volume(
 #[derive(Clone, Debug)]
 struct DiskObjectStore(Disk);
 
-const DATABASE_PATH: &str = "/member/snap/db";
+const ETCD_DATABASE_PATH_SUFFIX: &str = "/member/snap/db";
 
 impl std::fmt::Display for DiskObjectStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -233,7 +234,7 @@ impl ObjectStore for DiskObjectStore {
         let disk = self.0.clone();
         let locations = locations.map(move |location| {
             let location = location?;
-            if let Some(dir) = location.as_ref().strip_suffix(DATABASE_PATH) {
+            if let Some(dir) = location.as_ref().strip_suffix(ETCD_DATABASE_PATH_SUFFIX) {
                 disk.delete_data_dir(dir);
             }
             Ok(location)
@@ -245,7 +246,7 @@ impl ObjectStore for DiskObjectStore {
         let files = self.0.non_etcd_files().list(prefix);
         let dirs = self.0.data_dirs().into_iter().map(|dir| {
             Ok(ObjectMeta {
-                location: Path::from(format!("{dir}{DATABASE_PATH}")),
+                location: Path::from(format!("{dir}{ETCD_DATABASE_PATH_SUFFIX}")),
                 last_modified: Default::default(),
                 size: 0,
                 e_tag: None,

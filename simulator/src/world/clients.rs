@@ -37,26 +37,26 @@ pub(super) struct KubeClientParams<'a> {
 /// # Panics
 /// If the server address or the user agent is invalid.
 pub(super) fn kube_client(params: KubeClientParams<'_>) -> kube::Client {
-    kube::Client::new(http_service(params, None, Some(false)), "default")
+    kube::Client::new(build_kube_http_service(params, None, Some(false)), "default")
 }
 
 /// Creates the operator's Kubernetes client, with the same middleware as in production.
 ///
 /// # Panics
 /// If the server address is invalid.
-pub(super) fn operator_client(
+pub(super) fn build_operator_kube_client(
     params: KubeClientParams<'_>,
     hook: Option<InterceptorWithKillHook>,
     metrics: &Metrics,
 ) -> kube::Client {
     let retries = hook.as_ref().and_then(|hook| hook.interceptor.asks_again());
-    let builder = ClientBuilder::new(http_service(params, hook, retries), "default");
+    let builder = ClientBuilder::new(build_kube_http_service(params, hook, retries), "default");
     client::build_client(builder, metrics, &ServerClock::default())
 }
 
 /// Builds the tower service for a `kube::Client`. `retries` says whether the service retries failed requests; `None`
 /// uses the operator's setting. The call counter and the interceptor see each retry as a separate call.
-fn http_service(
+fn build_kube_http_service(
     params: KubeClientParams<'_>,
     hook: Option<InterceptorWithKillHook>,
     retries: Option<bool>,

@@ -101,7 +101,11 @@ pub(super) fn parse_ip_literal(host: &str) -> Option<IpAddr> {
 
 /// Builds a socket address from `port` and the first of `addresses`, which are the DNS results for `host`. Fails with
 /// "no such host" if `addresses` is empty.
-pub(super) fn first_address(addresses: &[IpAddr], host: &str, port: u16) -> io::Result<SocketAddr> {
+pub(super) fn first_resolved_address(
+    addresses: &[IpAddr],
+    host: &str,
+    port: u16,
+) -> io::Result<SocketAddr> {
     let ip = addresses.first().ok_or_else(|| {
         io::Error::new(io::ErrorKind::NotFound, format!("lookup {host}: no such host"))
     })?;

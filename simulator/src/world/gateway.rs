@@ -27,7 +27,7 @@ use super::{
 use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 
 /// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
-const STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
+const ETCD_STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
 /// The interval and timeout of the gateway's HTTP/2 keepalive pings to etcd members. 10 s is grpc-go's minimum.
 ///
@@ -136,7 +136,7 @@ async fn proxy_grpc(
     let send = tower::service_fn(move |request| sender.clone().send_request(request));
     let service = service_fn(move |request: Request<Incoming>| {
         let is_streaming =
-            STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
+            ETCD_STREAMING_METHODS.iter().any(|name| request.uri().path().ends_with(name));
         let hook = (!is_streaming).then(|| instrumentation.hook.clone());
         ServiceBuilder::new()
             .map_err(std::io::Error::other::<BoxError>)

@@ -17,13 +17,13 @@ use super::interceptor::{
     CallDestination, InjectedError, InterceptDecision, Interceptor, OutgoingCall, WatchRewriter,
 };
 
-pub(super) type KillCallback = Arc<dyn Fn() + Send + Sync>;
+pub(super) type KillProcessCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// An [`Interceptor`] for a process's API calls, and the callback that kills the process if the interceptor says so.
 #[derive(Clone)]
 pub(super) struct InterceptorWithKillHook {
     pub(super) interceptor: Arc<dyn Interceptor>,
-    pub(super) die: KillCallback,
+    pub(super) die: KillProcessCallback,
 }
 
 /// A tower layer that applies an interceptor to a client. Does nothing if `hook` is `None`.
@@ -135,7 +135,7 @@ where
         InterceptDecision::Pass | InterceptDecision::LoseAnswer | InterceptDecision::DieAfter => {}
     }
     if let Some(authority) = hook.interceptor.detour(&call) {
-        *request.uri_mut() = with_authority(request.uri(), &authority)?;
+        *request.uri_mut() = replace_uri_authority(request.uri(), &authority)?;
     }
     if call.has_replaceable_body() {
         request = rewrite_request(request, &hook, &call).await?;
@@ -183,12 +183,12 @@ where
 }
 
 /// Kills the simulated process that made the intercepted call. Never returns.
-async fn kill_caller<T>(kill_process: &KillCallback) -> T {
+async fn kill_caller<T>(kill_process: &KillProcessCallback) -> T {
     kill_process();
     std::future::pending().await
 }
 
-fn with_authority(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
+fn replace_uri_authority(uri: &Uri, authority: &str) -> Result<Uri, BoxError> {
     let mut parts = uri.clone().into_parts();
     parts.authority = Some(authority.parse()?);
     Ok(Uri::from_parts(parts)?)
@@ -363,7 +363,7 @@ mod tests {
     #[test]
     fn a_redirect_keeps_path_and_query() {
         let uri = Uri::from_static("http://k:6443/api/v1/pods?limit=1");
-        let there = with_authority(&uri, "stale:6443").expect("a valid host:port");
+        let there = replace_uri_authority(&uri, "stale:6443").expect("a valid host:port");
         assert_eq!(there, "http://stale:6443/api/v1/pods?limit=1");
     }
 }

@@ -133,7 +133,7 @@ struct WorldState {
     api: Arc<Mutex<ApiServer>>,
     api_host: HostId,
     plane: Arc<Mutex<ControlPlane>>,
-    runtime: control_plane::SharedRuntime,
+    runtime: control_plane::SharedContainerRuntime,
     wake: Arc<Notify>,
     driver: AbortHandle,
     /// Whether the controllers and kubelets are paused.
@@ -175,7 +175,8 @@ impl World {
             wake: Arc::clone(&wake),
             firewall: plane.firewall(),
         };
-        let runtime: control_plane::SharedRuntime = Arc::new(Mutex::new(create_runtime(context)));
+        let runtime: control_plane::SharedContainerRuntime =
+            Arc::new(Mutex::new(create_runtime(context)));
         let plane = Arc::new(Mutex::new(plane));
         let mut api = ApiServer::new_at_time(options.seed.derive("api").0, platform.clock.now());
         let logs = control_plane::container_log_callback(Arc::clone(&plane), Arc::clone(&runtime));
@@ -211,7 +212,7 @@ impl World {
     }
 
     /// Waits until the control plane task ends unexpectedly, which indicates a bug.
-    pub async fn wait_for_crash(&self) {
+    pub async fn wait_for_control_plane_crash(&self) {
         let mut control_plane_alive = self.inner.control_plane_alive.clone();
         while control_plane_alive.changed().await.is_ok() {}
     }

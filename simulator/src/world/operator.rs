@@ -15,8 +15,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{
-    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter, clients::dial_etcd,
-    clients::operator_client, intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
+    API_PORT, API_SERVER_DNS_NAME, OPERATOR_IMAGE, World, calls::CallCounter,
+    clients::build_operator_kube_client, clients::dial_etcd,
+    intercept_layer::InterceptorWithKillHook, interceptor::Interceptor,
 };
 use crate::{
     clock::Clock,
@@ -91,7 +92,7 @@ impl World {
         let host = self.net().add_host(name)?;
         let labels = serde_json::json!({"app.kubernetes.io/name": "etcd-operator"});
         let firewall = self.inner.plane.lock().firewall();
-        firewall.lock().add_workload(self.net().ip(host), "default", &labels);
+        firewall.lock().register_host_as_pod(self.net().ip(host), "default", &labels);
         Ok(host)
     }
 }
@@ -103,7 +104,7 @@ impl Operator {
         let (mut stopped, ended) = (self.stop.subscribe(), Arc::clone(&self.ended));
         let hook = self.interceptor_with_kill_hook();
         let process = async move {
-            let backend = build_backend(&world, host, counter, hook, &options.metrics);
+            let backend = build_operator_clients(&world, host, counter, hook, &options.metrics);
             let shutdown = async move {
                 // Also stop if the handle is dropped, because nothing could stop the operator later.
                 let _ = stopped.wait_for(|stop| *stop).await;
@@ -135,7 +136,13 @@ impl Operator {
     #[must_use]
     pub fn create_api_clients(&self) -> Backend {
         let (counter, metrics) = (self.counter.clone(), Metrics::default());
-        build_backend(&self.world, self.host, counter, self.interceptor_with_kill_hook(), &metrics)
+        build_operator_clients(
+            &self.world,
+            self.host,
+            counter,
+            self.interceptor_with_kill_hook(),
+            &metrics,
+        )
     }
 
     fn interceptor_with_kill_hook(&self) -> Option<InterceptorWithKillHook> {
@@ -194,7 +201,7 @@ impl Operator {
     }
 }
 
-fn build_backend(
+fn build_operator_clients(
     world: &World,
     host: HostId,
     counter: CallCounter,
@@ -204,22 +211,22 @@ fn build_backend(
     let server = format!("{API_SERVER_DNS_NAME}:{API_PORT}");
     let params = world.client_params(host, &server, OPERATOR_USER_AGENT, &counter);
     Backend {
-        kube: operator_client(params, hook.clone(), metrics),
-        etcd: Arc::new(WorldDialer { world: world.clone(), host, counter, hook }),
-        clock: Arc::new(WorldClock(*world.clock())),
+        kube: build_operator_kube_client(params, hook.clone(), metrics),
+        etcd: Arc::new(OperatorEtcdDialer { world: world.clone(), host, counter, hook }),
+        clock: Arc::new(OperatorClockAdapter(*world.clock())),
     }
 }
 
 type DialFuture<'a> = BoxFuture<'a, Result<Client, Error>>;
 
-struct WorldDialer {
+struct OperatorEtcdDialer {
     world: World,
     host: HostId,
     counter: CallCounter,
     hook: Option<InterceptorWithKillHook>,
 }
 
-impl Dial for WorldDialer {
+impl Dial for OperatorEtcdDialer {
     fn dial(&self, host: &str, port: u16) -> DialFuture<'_> {
         let (connector, host) = (self.world.connector(self.host), host.to_owned());
         let (counter, hook) = (&self.counter, self.hook.clone());
@@ -265,9 +272,9 @@ impl Dial for WorldDialer {
 }
 
 /// Adapts the world's clock to the operator's `Clock` trait.
-pub(super) struct WorldClock(pub(super) Clock);
+pub(super) struct OperatorClockAdapter(pub(super) Clock);
 
-impl operator::Clock for WorldClock {
+impl operator::Clock for OperatorClockAdapter {
     fn now(&self) -> Timestamp {
         self.0.now()
     }

@@ -32,7 +32,7 @@ impl World {
         let username = format!("system:serviceaccount:{}:{}", account.namespace(), account.name());
         let is_rbac = |it: &&Value| it["apiVersion"] == "rbac.authorization.k8s.io/v1";
         self.with_api_server_state(|api| {
-            api.authenticate_user_agent(OPERATOR_USER_AGENT, &username);
+            api.map_user_agent_to_user(OPERATOR_USER_AGENT, &username);
             for mut object in manifest.iter().filter(is_rbac).cloned() {
                 if !object.namespace().is_empty() {
                     object["metadata"]["namespace"] = lease_namespace.into();

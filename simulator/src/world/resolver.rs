@@ -13,7 +13,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::connector::{first_address, parse_ip_literal};
+use super::connector::{first_resolved_address, parse_ip_literal};
 use crate::net::Resolve;
 
 /// Routes Service cluster IPs to endpoints, like kube-proxy.
@@ -57,7 +57,7 @@ impl WorldResolver {
     pub fn resolve_endpoint(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
         let to = match parse_ip_literal(host) {
             Some(ip) => SocketAddr::new(ip, port),
-            None => first_address(&self.resolve(host), host, port)?,
+            None => first_resolved_address(&self.resolve(host), host, port)?,
         };
         self.services.route(to)
     }

@@ -43,15 +43,18 @@ impl SearchBudget {
 }
 
 /// Checks that the history is linearizable, with the default limit on search effort. If the search for a key hits that
-/// limit, the key is reported as a violation. Use [`verify`] to have such keys reported as undecided instead.
+/// limit, the key is reported as a violation. Use [`check_operations_with_budget`] to have such keys reported as undecided instead.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    verify(&history.operations(), SearchBudget::default()).into_violations()
+    check_operations_with_budget(&history.operations(), SearchBudget::default()).into_violations()
 }
 
 /// Checks that the operations on each key are linearizable. Requires every written value to be unique.
 #[must_use]
-pub fn verify(operations: &[Operation], budget: SearchBudget) -> CheckResults {
+pub fn check_operations_with_budget(
+    operations: &[Operation],
+    budget: SearchBudget,
+) -> CheckResults {
     let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in operations {
         keys.entry(&operation.key).or_default().push(operation);
@@ -161,7 +164,7 @@ mod tests {
         let verify = |value| {
             let reads = vec![recorded_read("a", (60_010, 60_015), 9, Some((value, 2)))];
             let operations = history_from_puts_and_reads(puts.clone(), reads).operations();
-            verify(&operations, SearchBudget { steps_per_operation: 1 })
+            check_operations_with_budget(&operations, SearchBudget { steps_per_operation: 1 })
         };
         assert_eq!(verify("2"), CheckResults::default());
         assert_eq!(verify("u77"), CheckResults::default());
@@ -176,7 +179,10 @@ mod tests {
             (0..24).map(|it| recorded_put("a", &it.to_string(), (0, 10), Some(2 + it))).collect();
         let history =
             history_from_puts_and_reads(puts, vec![recorded_read("a", (20, 25), 30, None)]);
-        let findings = verify(&history.operations(), SearchBudget { steps_per_operation: 1 });
+        let findings = check_operations_with_budget(
+            &history.operations(),
+            SearchBudget { steps_per_operation: 1 },
+        );
         assert_eq!((findings.violations.len(), findings.undecided.len()), (0, 1));
         let reported = findings.into_violations();
         assert!(reported[0].evidence.starts_with("could not decide"), "{reported:?}");

@@ -33,15 +33,15 @@ struct SearchNode<'a> {
 }
 
 /// How many requests of each `UnansweredRequestGroup` the search has linearized so far, by group index.
-type UsedCountByGroup = BTreeMap<usize, usize>;
+type LinearizedCountByRequestGroup = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
     problem: &SearchProblem<'a>,
     budget: usize,
 ) -> SearchOutcome<'a> {
-    let start = SearchNode::default().admit_ready_operations(problem);
-    let mut queue = VecDeque::from([(start, UsedCountByGroup::new())]);
-    let mut visited: BTreeMap<SearchNode<'a>, Vec<UsedCountByGroup>> = BTreeMap::new();
+    let start = SearchNode::default().add_linearization_candidates(problem);
+    let mut queue = VecDeque::from([(start, LinearizedCountByRequestGroup::new())]);
+    let mut visited: BTreeMap<SearchNode<'a>, Vec<LinearizedCountByRequestGroup>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((node, used)) = queue.pop_front() {
         let Some(due) = node.operation_with_earliest_deadline(problem) else {
@@ -58,17 +58,20 @@ pub(super) fn find_linearization<'a>(
         earlier.push(used.clone());
         furthest = furthest.max((node.next_to_admit - node.ready.len(), due));
         for index in node.ready.iter().rev() {
-            if let Some(next) = node.successor_by_required_operation(problem, *index) {
+            if let Some(next) = node.try_linearize_operation(problem, *index) {
                 queue.push_front((next, used.clone()));
             }
         }
         let now = problem.required[due].deadline;
-        queue.extend(node.successors_by_optional_request(problem, &used, now));
+        queue.extend(node.successors_after_unanswered_request(problem, &used, now));
     }
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_multiset_subset(fewer: &UsedCountByGroup, more: &UsedCountByGroup) -> bool {
+fn is_multiset_subset(
+    fewer: &LinearizedCountByRequestGroup,
+    more: &LinearizedCountByRequestGroup,
+) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
@@ -79,7 +82,7 @@ impl<'a> SearchNode<'a> {
 
     /// Adds the operations that may be linearized next to `self.ready`. This preserves real-time order: if operation A
     /// must have taken effect before B was sent, B is added only after A has been linearized.
-    fn admit_ready_operations(mut self, problem: &SearchProblem<'a>) -> Self {
+    fn add_linearization_candidates(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
             let deadline = self
                 .operation_with_earliest_deadline(problem)
@@ -95,11 +98,7 @@ impl<'a> SearchNode<'a> {
 
     /// Appends `problem.required[index]` to the linearization and returns the resulting search state. Returns `None` if
     /// etcd could not have sent the operation's recorded response at this point.
-    fn successor_by_required_operation(
-        &self,
-        problem: &SearchProblem<'a>,
-        index: usize,
-    ) -> Option<Self> {
+    fn try_linearize_operation(&self, problem: &SearchProblem<'a>, index: usize) -> Option<Self> {
         let Operation { request, response, .. } = problem.required[index].operation;
         self.state.allows_response(request, response).then(|| {
             let ready = self.ready.iter().copied().filter(|it| *it != index).collect();
@@ -108,18 +107,18 @@ impl<'a> SearchNode<'a> {
                 ready,
                 state: self.state.state_after_request(request),
             }
-            .admit_ready_operations(problem)
+            .add_linearization_candidates(problem)
         })
     }
 
     /// Returns each search state that results if one more unanswered request takes effect. Skips requests that were
     /// sent after `now`, and those that would not change the key's state.
-    fn successors_by_optional_request(
+    fn successors_after_unanswered_request(
         &self,
         problem: &SearchProblem<'a>,
-        used: &UsedCountByGroup,
+        used: &LinearizedCountByRequestGroup,
         now: Duration,
-    ) -> Vec<(Self, UsedCountByGroup)> {
+    ) -> Vec<(Self, LinearizedCountByRequestGroup)> {
         let mut nodes = Vec::new();
         for (index, group) in problem.optional.iter().enumerate() {
             let count = used.get(&index).copied().unwrap_or(0);

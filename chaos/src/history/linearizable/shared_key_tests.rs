@@ -1,6 +1,6 @@
 //! Tests of the checker on transactions, deletes and leases.
 
-use super::{SearchBudget, model::KeyState, verify};
+use super::{SearchBudget, check_operations_with_budget, model::KeyState};
 use crate::{
     history::{
         Operation,
@@ -24,7 +24,8 @@ fn compare_failed_response(found: Option<&str>) -> Response {
 }
 
 fn is_linearizable(operations: &[Operation]) -> bool {
-    let findings = verify(operations, SearchBudget { steps_per_operation: 20 });
+    let findings =
+        check_operations_with_budget(operations, SearchBudget { steps_per_operation: 20 });
     assert_eq!(findings.undecided, []);
     findings.violations.is_empty()
 }

@@ -98,7 +98,7 @@ pub(crate) async fn submit_and_wait(
     let failed = |error: RestoreRequestError| PluginError::Refused(error_chain_to_string(&error));
     request.submit().await.map_err(failed)?;
     progress("restore requested; waiting for the operator. Ctrl-C does not withdraw the request");
-    request.await_verdict(progress).await.map_err(failed)
+    request.wait_until_accepted_or_rejected(progress).await.map_err(failed)
 }
 
 struct RestoreRequest<'a> {
@@ -145,7 +145,7 @@ impl RestoreRequest<'_> {
         }
     }
 
-    async fn await_verdict(
+    async fn wait_until_accepted_or_rejected(
         &mut self,
         progress: &mut impl FnMut(&str),
     ) -> Result<(), RestoreRequestError> {

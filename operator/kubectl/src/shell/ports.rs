@@ -27,7 +27,7 @@ pub(super) async fn forward_local_ports_to_members(
 ) -> Result<Vec<u16>, PluginError> {
     let name = cluster.name_any();
     let pods = session.namespaced_api::<Pod>();
-    let mut found = member_pods_with_current_status(session, cluster).await?;
+    let mut found = wait_for_member_pods(session, cluster).await?;
     if let Some(member) = member {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -54,14 +54,15 @@ pub(super) async fn forward_local_ports_to_members(
 ///
 /// The operator gets a member's health directly from etcd. It can therefore report the member as healthy before the
 /// kubelet reports the pod as Running.
-async fn member_pods_with_current_status(
+async fn wait_for_member_pods(
     session: &Session,
     cluster: &EtcdCluster,
 ) -> Result<Vec<Pod>, PluginError> {
     let deadline = Instant::now() + POD_STATUS_TIMEOUT;
     loop {
         let pods = session.member_pods(cluster).await?;
-        if !pods.iter().any(|pod| is_pod_status_behind(cluster, pod)) || Instant::now() >= deadline
+        if !pods.iter().any(|pod| is_healthy_member_pod_pending(cluster, pod))
+            || Instant::now() >= deadline
         {
             return Ok(pods);
         }
@@ -69,7 +70,7 @@ async fn member_pods_with_current_status(
     }
 }
 
-fn is_pod_status_behind(cluster: &EtcdCluster, pod: &Pod) -> bool {
+fn is_healthy_member_pod_pending(cluster: &EtcdCluster, pod: &Pod) -> bool {
     let mut members = cluster.status.iter().flat_map(|it| &it.members);
     phase(pod) == Some("Pending") && members.any(|it| it.healthy && it.name == pod.name_any())
 }
@@ -103,7 +104,7 @@ mod tests {
             let member = json!({"name": "demo-0", "id": "1", "role": "Leader", "healthy": healthy});
             let cluster = json!({"metadata": {}, "spec": {}, "status": {"members": [member]}});
             let pod = json!({"metadata": {"name": "demo-0"}, "status": {"phase": phase}});
-            is_pod_status_behind(&from_value(cluster).unwrap(), &from_value(pod).unwrap())
+            is_healthy_member_pod_pending(&from_value(cluster).unwrap(), &from_value(pod).unwrap())
         };
         assert!(is_awaited(true, "Pending"));
         assert!(!is_awaited(true, "Running") && !is_awaited(false, "Pending"));

@@ -10,7 +10,7 @@ use std::{
 use http::StatusCode;
 use tokio::time::Instant;
 
-use crate::agent::SAVED_REVISION_METRIC;
+use crate::agent::LAST_ARCHIVED_REVISION_METRIC;
 
 /// The lower bound on how long the backup store may lag before the readiness probe fails. Without it, a short upload
 /// interval would let brief delays fail the probe.
@@ -64,7 +64,7 @@ impl ArchiverHealth {
                 let ArchiveProgress { revision, bytes, .. } = *saved;
                 let metrics = [
                     ("etcd_backup_unsaved_seconds", "gauge", seconds),
-                    (SAVED_REVISION_METRIC, "gauge", revision.unsigned_abs()),
+                    (LAST_ARCHIVED_REVISION_METRIC, "gauge", revision.unsigned_abs()),
                     ("etcd_backup_stored_bytes_total", "counter", bytes),
                 ];
                 let lines = metrics

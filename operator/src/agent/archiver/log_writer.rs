@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     agent::{
-        log::{HistoryId, LogFileBuilder, RevisionFingerprint},
+        log::{LogFileBuilder, RevisionFingerprint, RevisionHistoryId},
         packing::Recipients,
     },
     api::version::EtcdVersion,
@@ -31,7 +31,7 @@ const MAX_CACHED_LEASES: usize = 100_000;
 pub(super) struct LogWriter {
     store: Arc<dyn ObjectStore>,
     folder: Path,
-    history: HistoryId,
+    history: RevisionHistoryId,
     clock: Arc<dyn Clock>,
     file: LogFileBuilder,
     /// When the current log file was started.
@@ -59,7 +59,7 @@ impl LogWriter {
     pub(super) fn new(
         store: Arc<dyn ObjectStore>,
         folder: Path,
-        history: HistoryId,
+        history: RevisionHistoryId,
         position: ResumePosition,
         recipients: Option<Recipients>,
         clock: Arc<dyn Clock>,
@@ -87,7 +87,7 @@ impl LogWriter {
         self.file.last_revision()
     }
 
-    pub(super) fn stored_until(&self) -> Timestamp {
+    pub(super) fn writes_uploaded_until(&self) -> Timestamp {
         self.stored
     }
 
@@ -103,7 +103,7 @@ impl LogWriter {
         self.started.elapsed()
     }
 
-    pub(super) fn history_id(&self) -> HistoryId {
+    pub(super) fn history_id(&self) -> RevisionHistoryId {
         self.history
     }
 
@@ -119,7 +119,7 @@ impl LogWriter {
     /// recoveries must match the log's. Its current `revision` must not be lower than the log's last revision.
     pub(super) fn check_same_cluster(
         &self,
-        cluster_history: HistoryId,
+        cluster_history: RevisionHistoryId,
         revision: i64,
     ) -> Result<(), ArchiverError> {
         let (last, known) = (self.last_revision(), self.history);
@@ -158,12 +158,12 @@ impl LogWriter {
         revisions: Vec<RevisionWrites>,
     ) -> Result<(), ConnectionOrFatalError> {
         let ttls = self.look_up_lease_ttls(member, &revisions).await?;
-        Ok(self.append_with_leases(revisions, &ttls).await?)
+        Ok(self.append_revisions_and_lease_ttls(revisions, &ttls).await?)
     }
 
     /// Appends `revisions` to the log, along with the TTLs of the leases that they use. Each log file repeats the TTLs
     /// that it needs, because a restore may start at any file.
-    async fn append_with_leases(
+    async fn append_revisions_and_lease_ttls(
         &mut self,
         revisions: Vec<RevisionWrites>,
         ttls: &BTreeMap<i64, i64>,
@@ -268,7 +268,8 @@ mod tests {
         let store = Arc::new(object_store::memory::InMemory::new());
         let until = Timestamp::UNIX_EPOCH;
         let position = ResumePosition::new(1, until, ResumeSource::Log);
-        let (history, clock) = (HistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
+        let (history, clock) =
+            (RevisionHistoryId { cluster: 1, recoveries: 0 }, Arc::new(SystemClock));
         let writer = LogWriter::new(store.clone(), "log".into(), history, position, None, clock);
         let mut writer = writer.expect("a writer");
         let revisions = [(2, 18 << 20), (3, 1)].map(|(mod_revision, size)| {
@@ -278,7 +279,10 @@ mod tests {
                 KeyValue { mod_revision, lease: 7, value: value.into(), ..KeyValue::default() };
             vec![WriteEvent { is_deletion: false, kv }]
         });
-        writer.append_with_leases(revisions.into(), &[(7, 3600)].into()).await.expect("appended");
+        writer
+            .append_revisions_and_lease_ttls(revisions.into(), &[(7, 3600)].into())
+            .await
+            .expect("appended");
         assert!(writer.uploaded_bytes() > 0, "the first revision fills a file");
         let (_, second) = writer.file.finish(until, until).expect("a file");
         let lines = zstd::decode_all(second.as_slice()).expect("zstd");

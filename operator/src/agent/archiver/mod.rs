@@ -26,7 +26,7 @@ use self::{
     watch::RevisionWatch,
 };
 use super::{
-    AgentContext, ArchiveJob, latest::highest_restorable_revision, log::HistoryId,
+    AgentContext, ArchiveChangeLogJob, latest::highest_restorable_revision, log::RevisionHistoryId,
     packing::Recipients, store::open_with_retry_timeout,
 };
 use crate::{etcd::MemberClient, tls::TlsClient};
@@ -51,11 +51,11 @@ const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
 /// The number of consecutive failed connections after which the archiver assumes that the whole cluster is down.
 /// Restarting a single member causes fewer failures than this.
-const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
+const CONNECTION_FAILURES_INDICATING_OUTAGE: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
 pub(super) async fn run_archiver(
-    job: &ArchiveJob,
+    job: &ArchiveChangeLogJob,
     context: &AgentContext,
 ) -> Result<(), ArchiverError> {
     let recipients = Recipients::parse(&job.recipients)?;
@@ -100,7 +100,9 @@ pub(super) async fn run_archiver(
             > PERSISTENT_FAILURE_TIMEOUT + Duration::from_secs(job.interval)
         {
             return Err(match archiver.writer {
-                Some(writer) => ArchiverError::Lost { until: writer.stored_until(), why: lost },
+                Some(writer) => {
+                    ArchiverError::Lost { until: writer.writes_uploaded_until(), why: lost }
+                }
                 None => ArchiverError::Unreached(lost),
             });
         }
@@ -113,7 +115,7 @@ pub(super) async fn run_archiver(
 }
 
 struct LogArchiver<'a> {
-    job: &'a ArchiveJob,
+    job: &'a ArchiveChangeLogJob,
     context: &'a AgentContext,
     store: Arc<dyn ObjectStore>,
     /// The cluster's directory in the store.
@@ -145,8 +147,9 @@ impl LogArchiver<'_> {
         let client = self.dial().await?;
         let member = MemberClient::new(client.clone());
         let revision = member.linearizable_revision().await?;
-        let report = member.fetch_member_report().await?;
-        let history = HistoryId { cluster: report.cluster_id, recoveries: self.job.recoveries };
+        let report = member.fetch_member_status().await?;
+        let history =
+            RevisionHistoryId { cluster: report.cluster_id, recoveries: self.job.recoveries };
         let mut writer = match self.writer.take() {
             Some(writer) => writer,
             None => self.resume_log_writer(&member, history, revision).await?,
@@ -181,7 +184,7 @@ impl LogArchiver<'_> {
         let Some(obstacle) = obstacle else { return result };
         if self.starting_backup == Some(last) {
             // The next backup is likely to be outrun in the same way.
-            self.start_log_awaiting_backup(&member, history).await?;
+            self.start_log_at_current_revision(&member, history).await?;
         }
         let why = format!(
             "the change log ends at revision {last} and cannot continue, because \
@@ -202,12 +205,12 @@ impl LogArchiver<'_> {
 
     /// Counts a failed connection to etcd.
     ///
-    /// After [`OUTAGE_FAILURE_THRESHOLD`] failures in a row, the cluster may need recovery. The operator must then know
+    /// After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, the cluster may need recovery. The operator must then know
     /// whether the backup store or a surviving member has newer data. So the store's highest restorable revision is
     /// published as a metric.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
-        if self.failures == OUTAGE_FAILURE_THRESHOLD {
+        if self.failures == CONNECTION_FAILURES_INDICATING_OUTAGE {
             let (store, job, health) =
                 (Arc::clone(&self.store), self.job.clone(), self.health.clone());
             tokio::spawn(async move {
@@ -218,14 +221,14 @@ impl LogArchiver<'_> {
     }
 
     async fn dial(&self) -> Result<Client, ConnectionError> {
-        let ArchiveJob { member, port, .. } = self.job;
-        Ok(self.context.dial(member, *port, self.tls.as_ref()).await?)
+        let ArchiveChangeLogJob { member, port, .. } = self.job;
+        Ok(self.context.dial_etcd_member(member, *port, self.tls.as_ref()).await?)
     }
 
     async fn resume_log_writer(
         &mut self,
         member: &MemberClient,
-        history: HistoryId,
+        history: RevisionHistoryId,
         revision: i64,
     ) -> Result<LogWriter, ConnectionOrFatalError> {
         let needed = |why| Err(ArchiverError::NoBackup(why).into());
@@ -240,7 +243,7 @@ impl LogArchiver<'_> {
         };
         let (last, origin) = (position.last, position.origin);
         if revision - last > MAX_CATCH_UP_REVISIONS {
-            self.start_log_awaiting_backup(member, history).await?;
+            self.start_log_at_current_revision(member, history).await?;
             return needed(format!(
                 "the change log ends at revision {last}, which is too far behind the cluster's \
                  revision {revision} for the archiver to catch up"
@@ -255,10 +258,10 @@ impl LogArchiver<'_> {
 
     /// Abandons the old change log and starts a new one at the cluster's current revision. The writes in between are
     /// not archived, so the new log cannot be restored until the operator has taken another full backup.
-    async fn start_log_awaiting_backup(
+    async fn start_log_at_current_revision(
         &self,
         member: &MemberClient,
-        history: HistoryId,
+        history: RevisionHistoryId,
     ) -> Result<(), ConnectionOrFatalError> {
         let now = self.context.clock.now();
         let position =
@@ -268,7 +271,7 @@ impl LogArchiver<'_> {
 
     fn new_log_writer(
         &self,
-        history: HistoryId,
+        history: RevisionHistoryId,
         position: ResumePosition,
     ) -> Result<LogWriter, ArchiverError> {
         let (store, folder) = (Arc::clone(&self.store), self.folder.clone());

@@ -9,9 +9,9 @@ use object_store::{ObjectStore, path::Path};
 
 use super::{ArchiverError, watch::RevisionWrites};
 use crate::agent::{
-    ArchiveJob,
+    ArchiveChangeLogJob,
     catalog::{CatalogError, list_cluster_files, read_manifest_if_valid},
-    log::{HistoryId, LogEntry, LogFileRange, RevisionFingerprint, read_entries},
+    log::{LogEntry, LogFileRange, RevisionFingerprint, RevisionHistoryId, read_entries},
     manifest::MANIFEST_SUFFIX,
     packing::stream_raw_file,
 };
@@ -65,8 +65,8 @@ impl ResumePosition {
 /// `can_continue` receives the log's last revision. If it returns false, the archiver does skip to a newer backup.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
-    job: &ArchiveJob,
-    history: HistoryId,
+    job: &ArchiveChangeLogJob,
+    history: RevisionHistoryId,
     can_continue: impl Fn(i64) -> bool,
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
@@ -121,7 +121,7 @@ fn last_missing_revision(mut file_ranges: Vec<LogFileRange>) -> i64 {
 pub(super) async fn newest_backup_revision(
     store: &Arc<dyn ObjectStore>,
     folder: &Path,
-    history: HistoryId,
+    history: RevisionHistoryId,
 ) -> Result<Option<i64>, ArchiverError> {
     let listing = store.list_with_delimiter(Some(folder)).await;
     let listing = listing.map_err(|error| CatalogError::Read(folder.to_string(), error))?;
@@ -132,7 +132,7 @@ pub(super) async fn newest_backup_revision(
 async fn position_of_newest_backup(
     store: &Arc<dyn ObjectStore>,
     files: &[Path],
-    history: HistoryId,
+    history: RevisionHistoryId,
 ) -> Result<Option<ResumePosition>, ArchiverError> {
     let mut manifests: Vec<&Path> =
         files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)).collect();
@@ -185,7 +185,7 @@ mod tests {
             let span = LogFileRange { first, last, until };
             put_text_file(&store, &span.file_path(&cluster_dir(), TEST_HISTORY_ID), "x").await;
         }
-        let job: ArchiveJob = parse_job("");
+        let job: ArchiveChangeLogJob = parse_job("");
         let found = find_resume_position(&store, &job, TEST_HISTORY_ID, |_| true).await?;
         let found = found.expect("a position");
         Ok((found.last, found.origin))

@@ -15,9 +15,9 @@ use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::{info, warn};
 
 use crate::agent::{
-    ArchiveJob,
+    ArchiveChangeLogJob,
     catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
-    log::{HistoryId, LogFileRange},
+    log::{LogFileRange, RevisionHistoryId},
     manifest::MANIFEST_SUFFIX,
 };
 
@@ -30,8 +30,8 @@ const MAX_FAILED_DELETES: usize = 3;
 /// once it ended more than `job.log_hours` hours ago.
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
-    job: &ArchiveJob,
-    current_history: HistoryId,
+    job: &ArchiveChangeLogJob,
+    current_history: RevisionHistoryId,
     now: Timestamp,
 ) {
     let expired = match expired_log_files(store, job, current_history, now).await {
@@ -61,8 +61,8 @@ pub(super) async fn prune_change_log(
 
 async fn expired_log_files(
     store: &Arc<dyn ObjectStore>,
-    job: &ArchiveJob,
-    current_history: HistoryId,
+    job: &ArchiveChangeLogJob,
+    current_history: RevisionHistoryId,
     now: Timestamp,
 ) -> Result<Vec<Path>, CatalogError> {
     let kept = job.log_hours.map(SignedDuration::from_hours);
@@ -70,7 +70,7 @@ async fn expired_log_files(
     let files = list_cluster_files(store, &job.cluster, job.store.prefix()).await?;
     let files: Vec<Path> = files.into_iter().map(|it| it.location).collect();
     let present: BTreeSet<&Path> = files.iter().collect();
-    let mut histories: BTreeMap<HistoryId, BackupsAndLogEnd> = BTreeMap::new();
+    let mut histories: BTreeMap<RevisionHistoryId, LogRetentionInputs> = BTreeMap::new();
     for file in files.iter().filter(|it| it.as_ref().ends_with(MANIFEST_SUFFIX)) {
         // Only a backup whose snapshot exists can be the base of the log.
         let stored = read_manifest_if_valid(store, file).await?;
@@ -97,13 +97,13 @@ async fn expired_log_files(
 /// The facts that decide which files of a change log have expired: the time and revision of each full backup that
 /// belongs to the log, and the time at which the log ends.
 #[derive(Default)]
-struct BackupsAndLogEnd {
+struct LogRetentionInputs {
     backups: Vec<(Timestamp, i64)>,
     /// The latest time that the change log covers.
     until: Timestamp,
 }
 
-impl BackupsAndLogEnd {
+impl LogRetentionInputs {
     /// Returns the revision of the newest backup taken at or before `restore_time`. If all backups are newer, returns
     /// the oldest one's revision. Returns 0 if there are no backups.
     fn base_backup_revision_at(&self, restore_time: Timestamp) -> i64 {
@@ -128,7 +128,8 @@ mod tests {
     #[tokio::test]
     async fn log_files_outside_the_recovery_window_are_deleted() {
         let (store, folder) = (memory_store(), cluster_dir());
-        let (history, earlier) = (HistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
+        let (history, earlier) =
+            (RevisionHistoryId { recoveries: 1, ..TEST_HISTORY_ID }, TEST_HISTORY_ID);
         let backups = [(8, 15, true), (12, 20, true), (13, 26, false), (14, 28, true)];
         for (day, revision, has_snapshot) in backups {
             let backup = folder.clone().join(format!("202612{day:02}T060000Z-{revision}-x.json"));

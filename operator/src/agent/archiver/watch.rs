@@ -11,7 +11,7 @@ use super::ConnectionError;
 use crate::database::{KeyValue, WriteEvent};
 
 /// The size limit for an unfragmented watch response. It is enough for a delete of about a million keys.
-const MAX_UNFRAGMENTED_BYTES: usize = 32 << 20;
+const MAX_UNFRAGMENTED_RESPONSE_BYTES: usize = 32 << 20;
 
 /// The largest fragment of a watch response that the client accepts. Real fragments are normally far smaller: etcd
 /// splits responses at about its request size limit, which is 1.5 MiB by default.
@@ -35,7 +35,8 @@ impl RevisionWatch {
         start_revision: i64,
         in_fragments: bool,
     ) -> Result<Self, ConnectionError> {
-        let largest = if in_fragments { MAX_FRAGMENT_BYTES } else { MAX_UNFRAGMENTED_BYTES };
+        let largest =
+            if in_fragments { MAX_FRAGMENT_BYTES } else { MAX_UNFRAGMENTED_RESPONSE_BYTES };
         let mut client = client.watch_client().max_decoding_message_size(largest);
         let options = WatchOptions::new().with_all_keys().with_start_revision(start_revision);
         let options = if in_fragments { options.with_fragment() } else { options };

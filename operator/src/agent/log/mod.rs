@@ -1,7 +1,7 @@
 //! The change log: every write since a full backup, stored in small files for point-in-time recovery.
 //!
 //! Files are named `NAMESPACE/NAME/UID/log/HISTORY/FIRST-LAST-UNTIL.jsonl.zst`, so a listing shows what is stored:
-//! - HISTORY is a [`HistoryId`], which changes with each restore or quorum recovery.
+//! - HISTORY is a [`RevisionHistoryId`], which changes with each restore or quorum recovery.
 //! - FIRST and LAST are revisions. The file holds both, and every revision between them.
 //! - UNTIL is a time. Every write that etcd acknowledged before UNTIL has a revision of at most LAST.
 //!
@@ -43,7 +43,7 @@ const FILE_TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 /// - A restore, which changes the etcd cluster ID (`cluster`).
 /// - A quorum recovery, which may reuse revision numbers. It keeps the cluster ID and increments `recoveries`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HistoryId {
+pub struct RevisionHistoryId {
     pub cluster: u64,
     /// The number of quorum recoveries so far.
     pub recoveries: u32,
@@ -56,13 +56,13 @@ pub struct HistoryId {
 )]
 pub struct InvalidHistoryId(String);
 
-impl fmt::Display for HistoryId {
+impl fmt::Display for RevisionHistoryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:x}-{}", self.cluster, self.recoveries)
     }
 }
 
-impl FromStr for HistoryId {
+impl FromStr for RevisionHistoryId {
     type Err = InvalidHistoryId;
 
     fn from_str(text: &str) -> Result<Self, InvalidHistoryId> {
@@ -86,15 +86,15 @@ pub(super) struct LogFileRange {
 }
 
 impl LogFileRange {
-    pub(super) fn file_path(&self, cluster: &Path, history: HistoryId) -> Path {
+    pub(super) fn file_path(&self, cluster: &Path, history: RevisionHistoryId) -> Path {
         let Self { first, last, until } = self;
         let until = until.to_zoned(TimeZone::UTC).strftime(FILE_TIME_FORMAT);
         let name = format!("{first:019}-{last:019}-{until}{LOG_FILE_SUFFIX}");
         cluster.clone().join(LOG_DIR).join(history.to_string()).join(name)
     }
 
-    /// Parses the `HistoryId` and `LogFileRange` from a log file's path. Returns `None` for any other file.
-    pub(super) fn parse_path(file: &Path) -> Option<(HistoryId, Self)> {
+    /// Parses the `RevisionHistoryId` and `LogFileRange` from a log file's path. Returns `None` for any other file.
+    pub(super) fn parse_path(file: &Path) -> Option<(RevisionHistoryId, Self)> {
         let mut parts: Vec<_> = file.parts().collect();
         let name = parts.pop()?;
         let history = parts.pop()?.as_ref().parse().ok()?;
@@ -119,7 +119,7 @@ mod tests {
     fn log_file_name_encodes_history_and_span() {
         let until = "2026-12-20T10:03:00Z".parse().expect("a time");
         let span = LogFileRange { first: 812, last: 901, until };
-        let history = HistoryId { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
+        let history = RevisionHistoryId { cluster: 0xcdf8_181e_3277_8e48, recoveries: 1 };
         let file = span.file_path(&Path::from("prod/shop/demo/u"), history);
         let numbers = "0000000000000000812-0000000000000000901";
         let expected =

@@ -26,7 +26,7 @@ pub(in super::super) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 pub(in super::super) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
 /// The size of one read of a zip archive from the store.
-const ZIP_READ_BYTES: usize = 8 << 20;
+const ZIP_READ_BUFFER_BYTES: usize = 8 << 20;
 
 /// Streams the unpacked snapshot in `file`. `header` is the file's first bytes. `limit` caps the decompressed size.
 pub(in super::super) async fn unpack_snapshot_file(
@@ -37,13 +37,13 @@ pub(in super::super) async fn unpack_snapshot_file(
     limit: u64,
 ) -> Result<ChunkStream, UnpackError> {
     if header.starts_with(ZIP_MAGIC) {
-        return Ok(limit_size(unzip(store, file, limit).await?, limit));
+        return Ok(fail_if_larger_than(unzip(store, file, limit).await?, limit));
     }
     let unpacked = unpack_stream(stream_raw_file(store, &file.location), keys).await?;
     let (is_gzip, unpacked) = stream_starts_with(unpacked, GZIP_MAGIC).await?;
     let unpacked = if is_gzip { gunzip(unpacked) } else { unpacked };
     // An uncompressed file is accepted at any size.
-    Ok(limit_size(unpacked, if is_gzip { limit } else { limit.max(file.size) }))
+    Ok(fail_if_larger_than(unpacked, if is_gzip { limit } else { limit.max(file.size) }))
 }
 
 fn gunzip(file: ChunkStream) -> ChunkStream {
@@ -59,7 +59,7 @@ async fn unzip(
     file: &ObjectMeta,
     limit: u64,
 ) -> Result<ChunkStream, UnpackError> {
-    let reader = BufReader::with_capacity(Arc::clone(store), file, ZIP_READ_BYTES);
+    let reader = BufReader::with_capacity(Arc::clone(store), file, ZIP_READ_BUFFER_BYTES);
     let options = ZipOptions {
         max_uncompressed_size_per_file: u64::MAX,
         max_compressed_size_per_file: u64::MAX,
@@ -69,7 +69,7 @@ async fn unzip(
     };
     let archive = ZipArchiveReader::open_with_options(reader.compat(), options).await?;
     let entries = archive.cdrs().iter().enumerate();
-    let files: Vec<_> = entries.filter(|(_, entry)| is_data_file(entry)).collect();
+    let files: Vec<_> = entries.filter(|(_, entry)| is_regular_zip_entry(entry)).collect();
     let [(index, entry)] = files[..] else { return Err(UnpackError::NotOneFile(files.len())) };
     if entry.uncompressed_size()? > limit {
         return Err(UnpackError::TooLarge(limit));
@@ -78,7 +78,7 @@ async fn unzip(
 }
 
 /// Whether the zip `entry` is an ordinary file, as opposed to a directory or macOS Finder metadata.
-fn is_data_file(entry: &CDR) -> bool {
+fn is_regular_zip_entry(entry: &CDR) -> bool {
     let name = entry.insecure_file_name.as_bytes();
     !name.ends_with(b"/") && !name.starts_with(b"__MACOSX/")
 }
@@ -95,7 +95,7 @@ fn read_in_chunks(reader: impl AsyncRead + Unpin + Send + 'static) -> ChunkStrea
     chunks.boxed()
 }
 
-fn limit_size(chunks: ChunkStream, limit: u64) -> ChunkStream {
+fn fail_if_larger_than(chunks: ChunkStream, limit: u64) -> ChunkStream {
     let mut total = 0;
     let checked = chunks.and_then(move |chunk| {
         total += chunk.len() as u64;

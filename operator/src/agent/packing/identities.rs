@@ -70,13 +70,17 @@ impl DecryptionKeys {
             if contains_age_secret_key(path) {
                 return Err(KeyFileError::Pasted);
             }
-            let read = found.load_path(path, folders).await;
+            let read = found.load_key_file_or_directory(path, folders).await;
             read.map_err(|error| KeyFileError::File(path.clone(), error))?;
         }
         Ok(found)
     }
 
-    async fn load_path(&mut self, path: &str, open: &DirectoryOpener) -> object_store::Result<()> {
+    async fn load_key_file_or_directory(
+        &mut self,
+        path: &str,
+        open: &DirectoryOpener,
+    ) -> object_store::Result<()> {
         let (parent, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
         let parent = if parent.is_empty() { "." } else { parent };
         let as_file = async { open(parent)?.get(&Path::parse(name)?).await?.bytes().await };

@@ -65,7 +65,7 @@ impl ProxyRules {
     ///
     /// # Errors
     /// Fails if a variable is not a valid proxy URL. Skipping the proxy instead would cause hard-to-diagnose timeouts.
-    pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, InvalidProxy> {
+    pub(super) fn new(variables: &BTreeMap<String, String>) -> Result<Self, InvalidProxyUrlError> {
         let value = |name: &str| {
             let set = variables.get(name).or_else(|| variables.get(&name.to_lowercase()));
             set.map(|it| it.trim().to_owned()).unwrap_or_default()
@@ -103,7 +103,7 @@ impl ProxyRules {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum InvalidProxy {
+pub enum InvalidProxyUrlError {
     /// The named proxy environment variable does not hold a valid URL.
     #[error(
         "environment variable {0} is not a valid proxy URL (such as http://proxy.example.org:3128)"
@@ -115,11 +115,12 @@ pub enum InvalidProxy {
     Scheme(&'static str, String),
 }
 
-fn check_proxy_url(name: &'static str, value: &str) -> Result<(), InvalidProxy> {
-    let uri: Uri = value.parse().map_err(|invalid| InvalidProxy::NoAddress(name, invalid))?;
+fn check_proxy_url(name: &'static str, value: &str) -> Result<(), InvalidProxyUrlError> {
+    let uri: Uri =
+        value.parse().map_err(|invalid| InvalidProxyUrlError::NoAddress(name, invalid))?;
     match uri.scheme_str() {
         None | Some("http" | "https" | "socks5" | "socks5h") => Ok(()),
-        Some(other) => Err(InvalidProxy::Scheme(name, other.to_owned())),
+        Some(other) => Err(InvalidProxyUrlError::Scheme(name, other.to_owned())),
     }
 }
 
@@ -145,7 +146,7 @@ impl ProxyConnector {
     async fn connect(self, destination: Uri) -> Result<StoreConnection, BoxError> {
         let Some(via) = self.proxies.0.intercept(&destination) else {
             let stream = self.tcp.oneshot(destination).await?;
-            return Ok(StoreConnection::direct_or_tunneled(stream.into()));
+            return Ok(StoreConnection::from_direct_or_tunneled_stream(stream.into()));
         };
         let proxy = via.uri().clone();
         let connected = self.connect_via_proxy(&via, destination).await;
@@ -164,7 +165,7 @@ impl ProxyConnector {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
             let stream = socks.oneshot(destination).await?;
-            return Ok(StoreConnection::direct_or_tunneled(stream.into()));
+            return Ok(StoreConnection::from_direct_or_tunneled_stream(stream.into()));
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
@@ -174,7 +175,7 @@ impl ProxyConnector {
         if let Some(authorization) = via.basic_auth() {
             tunnel = tunnel.with_auth(authorization.clone());
         }
-        Ok(StoreConnection::direct_or_tunneled(tunnel.oneshot(destination).await?))
+        Ok(StoreConnection::from_direct_or_tunneled_stream(tunnel.oneshot(destination).await?))
     }
 }
 
@@ -199,7 +200,7 @@ pub(super) struct StoreConnection {
 }
 
 impl StoreConnection {
-    fn direct_or_tunneled(stream: MaybeTlsStream) -> Self {
+    fn from_direct_or_tunneled_stream(stream: MaybeTlsStream) -> Self {
         Self { stream, is_forwarded: false }
     }
 

@@ -192,7 +192,7 @@ fn flag_value<'a>(flags: &'a BTreeMap<String, String>, name: &str) -> Option<&'a
 }
 
 /// Returns an error message if the flags conflict in a way that would stop etcd from starting.
-pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> {
+pub(super) fn conflicting_flags_error(flags: &BTreeMap<String, String>) -> Option<String> {
     let value = |name| flag_value(flags, name);
     let is_on = |name| value(name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     if is_on("enable-lease-checkpoint-persist") && !is_on("enable-lease-checkpoint") {
@@ -226,7 +226,7 @@ pub(super) fn flag_conflict(flags: &BTreeMap<String, String>) -> Option<String> 
 
 /// Returns the additional disk space, in bytes, that etcd needs if `max-wals` is above its default of 5. Each
 /// additional WAL file takes 64 MB.
-pub(crate) fn extra_wal_bytes(flags: &BTreeMap<String, String>) -> i128 {
+pub(crate) fn wal_bytes_above_default(flags: &BTreeMap<String, String>) -> i128 {
     const DEFAULT_MAX_WALS: i128 = 5;
     let files = flag_value(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
     (files.unwrap_or(DEFAULT_MAX_WALS) - DEFAULT_MAX_WALS).clamp(0, 1 << 20) * 64_000_000
@@ -344,8 +344,8 @@ mod tests {
         assert!(why("max-wals", "0").contains("above 0"));
         assert!(why("tls-min-version", "1.2").contains("TLS1.2"));
         let alone = flag_map(&[("enable-lease-checkpoint-persist", "true")]);
-        assert!(flag_conflict(&alone).is_some_and(|why| why.contains("needs")));
-        assert_eq!(extra_wal_bytes(&flag_map(&[("max-wals", "10")])), 320_000_000);
+        assert!(conflicting_flags_error(&alone).is_some_and(|why| why.contains("needs")));
+        assert_eq!(wal_bytes_above_default(&flag_map(&[("max-wals", "10")])), 320_000_000);
         assert!(why("quota-backend-bytes", "1").contains("spec.options.quotaBackendBytes"));
         for managed in ["data-dir", "unsafe-no-fsync", "force-new-cluster", "max-wal"] {
             assert!(why(managed, "true").contains("flags are auth-token"), "{managed}");
@@ -384,7 +384,7 @@ mod tests {
             ("distributed-tracing-sampling-rate", "1000001"),
         ];
         for pair in [versions, tracing] {
-            assert!(flag_conflict(&flag_map(&pair)).is_some(), "{pair:?}");
+            assert!(conflicting_flags_error(&flag_map(&pair)).is_some(), "{pair:?}");
         }
     }
 
@@ -401,7 +401,11 @@ mod tests {
             ("distributed-tracing-sampling-rate", "1000001"),
         ] {
             assert_eq!(flag_error(name, value), None, "{name}: {value}");
-            assert_eq!(flag_conflict(&flag_map(&[(name, value)])), None, "{name}: {value}");
+            assert_eq!(
+                conflicting_flags_error(&flag_map(&[(name, value)])),
+                None,
+                "{name}: {value}"
+            );
         }
     }
 

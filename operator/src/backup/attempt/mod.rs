@@ -147,7 +147,8 @@ fn start_failure_reason(error: &str) -> BackupWaitReason {
 
 /// Removes a `NotStarted` or `NoHealthyMember` reason, and its message, from `status`. Keeps any other reason.
 fn clear_not_started_reason(status: EtcdBackupStatus) -> EtcdBackupStatus {
-    match status.reason.or(status.message.as_deref().map(legacy_messages::backup_wait_reason)) {
+    match status.reason.or(status.message.as_deref().map(legacy_messages::infer_backup_wait_reason))
+    {
         Some(BackupWaitReason::NotStarted | BackupWaitReason::NoHealthyMember) => {
             EtcdBackupStatus { message: None, reason: None, ..status }
         }
@@ -251,7 +252,7 @@ fn handle_pod_failure(
     let message = format!("attempt {} failed: {why}", status.attempts);
     let reason =
         reason.or(is_missing_etcdutl_error(why).then_some(BackupWaitReason::EtcdutlMissing));
-    let reason = reason.unwrap_or_else(|| legacy_messages::backup_wait_reason(&message));
+    let reason = reason.unwrap_or_else(|| legacy_messages::infer_backup_wait_reason(&message));
     let status = status.with_wait_reason(reason, message);
     if is_past_retry_timeout(seen, now) {
         return failed_backup_step(seen, status);

@@ -25,8 +25,8 @@ pub(super) fn optional_backup_args(
     [
         retention_args(backup, effective_spec),
         cluster_creation_time_args(cluster),
-        lookup_only_args(attempt),
-        recovery_count_and_log_args(cluster),
+        find_existing_backup_args(attempt),
+        recovery_count_and_log_retention_args(cluster),
         compression_and_encryption_args(cluster),
     ]
     .concat()
@@ -54,7 +54,7 @@ fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
 }
 
 /// Returns `--only-found` if the attempt must look up an existing backup in the store instead of taking a snapshot.
-fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
+fn find_existing_backup_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }
@@ -62,10 +62,12 @@ fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
 /// Returns two arguments for the backup pod. `--recoveries` is the number of quorum recoveries so far; the backup
 /// records it, because revisions are not comparable across a recovery. `--log-hours` is the retention of the change
 /// log, and is passed only with continuous backup.
-fn recovery_count_and_log_args(cluster: &EtcdCluster) -> Vec<String> {
+fn recovery_count_and_log_retention_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
-    let mut args =
-        vec!["--recoveries".to_owned(), super::recovery_guard::recovery_count(cluster).to_string()];
+    let mut args = vec![
+        "--recoveries".to_owned(),
+        super::recovery_guard::quorum_recovery_count(cluster).to_string(),
+    ];
     if let Some(hours) = continuous.and_then(|it| it.retention_hours()) {
         args.extend(["--log-hours".to_owned(), hours.to_string()]);
     }

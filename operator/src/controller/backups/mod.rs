@@ -56,7 +56,7 @@ use crate::{
                 with_pull_policy, with_snapshot_storage,
             },
             archiver_pod::archiver_backup_name_prefix,
-            image_check::add_image_check,
+            image_check::add_etcdutl_check_container,
         },
     },
     validate::{SpecForBackups, spec_for_backups, validate},
@@ -150,7 +150,8 @@ async fn reconcile(
     context.filled.clone().await?;
     let name = &backup.spec.cluster_ref.name;
     let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
-    let Some(_permit) = context.shard.try_acquire_work_permit((namespace.clone(), name.clone()))
+    let Some(_permit) =
+        context.shard.try_acquire_ownership_guard((namespace.clone(), name.clone()))
     else {
         // The cluster may move to this shard before the backup is finished.
         let retry = (!is_finished).then_some(RETRY_DELAY);
@@ -179,7 +180,7 @@ async fn reconcile(
         if let Err(other) = context.acquire_backup_slot(&backup) {
             let why = format!("waiting for EtcdBackup {other} to finish");
             step = backup::blocked_backup_step(&seen, why, false, now);
-        } else if !context.is_cache_current(&backup).await?
+        } else if !context.is_cached_backup_current(&backup).await?
             || !context.is_cluster_spec_current(&effective.cluster).await?
             || (is_missing && context.pod_exists_in_api(&backup, attempt.number - 1).await?)
         {
@@ -219,7 +220,7 @@ impl BackupContext {
 
     /// Whether the cached `backup` has the same `resourceVersion` as the one on the API server. This matters because a
     /// stale cache can show a completed backup as still running, and its deleted pod would then seem to be lost.
-    async fn is_cache_current(&self, backup: &EtcdBackup) -> Result<bool, BackupError> {
+    async fn is_cached_backup_current(&self, backup: &EtcdBackup) -> Result<bool, BackupError> {
         let live = self.read_live_backup(backup).await?;
         Ok(live.is_some_and(|live| live.resource_version() == backup.resource_version()))
     }
@@ -372,7 +373,7 @@ impl BackupContext {
             secure_peers: false,
             volumes: None,
         };
-        let spare = self.drill_backup_protection_args(cluster, &identity).await?;
+        let spare = self.keep_backup_under_test_args(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::restore_preflight_args(backup, &backups).await;
         let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
@@ -396,7 +397,7 @@ impl BackupContext {
             let options = cluster.spec.backup.as_ref();
             mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
             if let Ok(desired) = validate(cluster, &identity.domain) {
-                add_image_check(&mut pod, &desired.image);
+                add_etcdutl_check_container(&mut pod, &desired.image);
             }
         }
         let pod = with_pull_policy(pod, self.pull_policy.as_deref());
@@ -412,7 +413,7 @@ impl BackupContext {
 
     /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
     /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
-    async fn drill_backup_protection_args(
+    async fn keep_backup_under_test_args(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,

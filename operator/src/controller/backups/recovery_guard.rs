@@ -17,14 +17,14 @@ use crate::{
 /// Annotation on a backup pod: the cluster's quorum recovery count when the pod was created. Absent for 0.
 const RECOVERY_COUNT_ANNOTATION: &str = "etcd.etcd.io/recoveries";
 
-pub(super) fn recovery_count(cluster: &EtcdCluster) -> u32 {
+pub(super) fn quorum_recovery_count(cluster: &EtcdCluster) -> u32 {
     cluster.status.as_ref().map_or(0, |it| it.recoveries)
 }
 
 pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
-    if recovery_count(cluster) > 0 {
+    if quorum_recovery_count(cluster) > 0 {
         pod["metadata"]["annotations"][RECOVERY_COUNT_ANNOTATION] =
-            json!(recovery_count(cluster).to_string());
+            json!(quorum_recovery_count(cluster).to_string());
     }
 }
 
@@ -34,7 +34,7 @@ pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> Agen
     let recorded = pod.annotations().get(RECOVERY_COUNT_ANNOTATION);
     let recorded = recorded.and_then(|it| it.parse().ok()).unwrap_or(0);
     let is_pending = pod.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Pending");
-    if is_pending && cluster.is_some_and(|it| recovery_count(it) > recorded) {
+    if is_pending && cluster.is_some_and(|it| quorum_recovery_count(it) > recorded) {
         let message =
             "the backup pod must be recreated, because a quorum recovery rebuilt the cluster while \
              the pod was pending"

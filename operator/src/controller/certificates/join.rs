@@ -11,11 +11,13 @@ use crate::{
     api::{EtcdCluster, PeerConnections},
     k8s::lookup::find_by_name,
     resources::join_secret::read_join_secret,
-    tls::{ActiveCertificates, Certificates, DesiredCertificates, JoinCredentials, JoinedCas},
+    tls::{
+        ActiveCertificates, Certificates, DesiredCertificates, JoinCredentials, JoinedClusterCas,
+    },
     validate::was_pruned_by_old_crd,
 };
 
-pub(super) const NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls. If any \
+pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls. If any \
     client connects without TLS, set spec.tls to {mode: Preferred}. Otherwise, set spec.tls to {}";
 
 const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members (those \
@@ -53,7 +55,7 @@ impl<'a> JoinSettings<'a> {
 
     /// Whether the Secret in `spec.bootstrap.join.secretRef` is still in use. If so, the operator must poll that
     /// Secret, because no watch covers it.
-    pub(super) fn is_secret_in_use(&self) -> bool {
+    pub(super) fn is_join_secret_in_use(&self) -> bool {
         self.secret.is_some() && self.has_external_members
     }
 
@@ -65,7 +67,7 @@ impl<'a> JoinSettings<'a> {
 
     /// Whether peer connections work only if the external members trust the peer CA that the operator created. The user
     /// sets up that trust by hand.
-    fn do_externals_need_own_ca(&self, target: &DesiredCertificates<'_>) -> bool {
+    fn must_external_members_trust_our_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
             && self.has_peer_tls
@@ -78,13 +80,13 @@ impl<'a> JoinSettings<'a> {
         active: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
     ) -> bool {
-        self.do_externals_need_own_ca(target)
+        self.must_external_members_trust_our_ca(target)
             && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
     }
 
     /// Returns `target`, adjusted to postpone a switch to a CA that the external members may not trust. The switch
     /// could disconnect those members, and the cluster could lose quorum.
-    pub(super) fn limit_rotation<'t>(
+    pub(super) fn postpone_unsafe_ca_rotation<'t>(
         &self,
         active: &ActiveCertificates,
         target: &DesiredCertificates<'t>,
@@ -100,14 +102,14 @@ impl<'a> JoinSettings<'a> {
     /// Blocks automatic member restarts after the cluster's CAs were lost and recreated, and tells the user what to do.
     /// Applies only if external members rely on the old peer CA: they would reject a member that restarts with the new
     /// one.
-    pub(super) fn withhold_lost_ca_restarts(
+    pub(super) fn block_restarts_after_ca_loss(
         &self,
         certificates: &mut Certificates,
         target: &DesiredCertificates<'_>,
         ca_secret: &str,
     ) {
         let Some(state) = &mut certificates.state else { return };
-        if self.do_externals_need_own_ca(target) && !state.useless.is_empty() {
+        if self.must_external_members_trust_our_ca(target) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
                 "the cluster's CAs were lost, and the external members may not trust the new peer \
@@ -120,7 +122,7 @@ impl<'a> JoinSettings<'a> {
 
     /// Returns the external cluster's CAs from `credentials`. Omits the client CAs if
     /// `spec.tls.trustJoinedCAForClients` is false.
-    pub(super) fn cas_in_use(&self, credentials: &JoinCredentials) -> JoinedCas {
+    pub(super) fn external_cas_to_trust(&self, credentials: &JoinCredentials) -> JoinedClusterCas {
         let mut cas = credentials.cas.clone();
         if self.trusts_clients == Some(false) {
             cas.clients.clear();
@@ -129,7 +131,7 @@ impl<'a> JoinSettings<'a> {
     }
 
     /// Returns the warnings about a postponed CA rotation and about trusting the joined cluster's client CA.
-    pub(super) fn advice(
+    pub(super) fn ca_rotation_and_trust_warnings(
         &self,
         credentials: &JoinCredentials,
         active: &ActiveCertificates,
@@ -139,12 +141,12 @@ impl<'a> JoinSettings<'a> {
         let postponed = is_postponed.then(|| ROTATION_POSTPONED_MESSAGE.to_owned());
         postponed
             .into_iter()
-            .chain(self.client_ca_advice(credentials))
+            .chain(self.external_client_ca_warning(credentials))
             .reduce(|a, b| format!("{a}. Also, {b}"))
     }
 
     /// Returns a warning if members trust the joined cluster's client CA and `trustJoinedCAForClients` is unset.
-    fn client_ca_advice(&self, credentials: &JoinCredentials) -> Option<String> {
+    fn external_client_ca_warning(&self, credentials: &JoinCredentials) -> Option<String> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
@@ -167,7 +169,7 @@ impl CertificateReconciler<'_> {
     ) -> Result<(JoinCredentials, Option<String>), CertificateError> {
         let join = self.join;
         let provided = match join.secret.filter(|_| join.has_external_members || active.is_none()) {
-            Some(name) => Some(self.read_provided_credentials(name).await?),
+            Some(name) => Some(self.read_credentials_from_join_secret(name).await?),
             None => None,
         };
         let (next, problem) = match provided {
@@ -175,9 +177,12 @@ impl CertificateReconciler<'_> {
             // The TLS Secret was deleted, and the copy with it.
             Some(Ok(provided)) if active.is_none() => match join.is_guest {
                 true => (provided, None),
-                false => (provided.without_secrets(&[]).updated_from(provided), None),
+                false => (
+                    provided.without_keys_and_password(&[]).merged_with_edited_secret(provided),
+                    None,
+                ),
             },
-            Some(Ok(provided)) => (stored.updated_from(provided), None),
+            Some(Ok(provided)) => (stored.merged_with_edited_secret(provided), None),
             Some(Err(why)) => (stored.clone(), Some(why).filter(|_| !join.is_bootstrapped)),
             // The user has withdrawn the Secret before any member used it.
             None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
@@ -194,13 +199,13 @@ impl CertificateReconciler<'_> {
         }
         if join.is_bootstrapped && !join.has_external_members {
             let trusted = active.map(|it| it.peers_accepted.as_slice()).unwrap_or_default();
-            return Ok((next.without_secrets(trusted), None));
+            return Ok((next.without_keys_and_password(trusted), None));
         }
         Ok((next, problem))
     }
 
     /// Reads and validates the Secret in `spec.bootstrap.join.secretRef`. The inner error says why it is unusable.
-    async fn read_provided_credentials(
+    async fn read_credentials_from_join_secret(
         &self,
         name: &str,
     ) -> Result<Result<JoinCredentials, String>, CertificateError> {

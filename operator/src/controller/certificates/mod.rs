@@ -45,7 +45,7 @@ const SECRETS_PER_CLUSTER: usize = 3;
 
 /// The number of TLS Secrets above which a cluster's certificate reconcile is retried more slowly. Each retry reads
 /// every Secret, so the delay becomes one second per Secret.
-const MANY_SECRETS_THRESHOLD: usize = 10;
+const SLOW_RETRY_SECRET_COUNT: usize = 10;
 
 /// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl CertStability {
 /// Fallback TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need
 /// certificates until the switch is complete. If the TLS Secret is deleted meanwhile, it is recreated with these
 /// settings.
-static TLS_WHILE_DISABLING: DesiredTls = DesiredTls {
+static SETTINGS_WHILE_DISABLING_TLS: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,
     dns_names: Vec::new(),
@@ -93,7 +93,7 @@ pub(super) async fn reconcile_certificates(
         state.trouble = state.trouble.take().or(kept);
     }
     if desired.tls.is_none() && cluster.join_secret_name().is_some() {
-        certificates.external.problem = Some(join::NEEDS_TLS_MESSAGE.to_owned());
+        certificates.external.problem = Some(join::JOIN_SECRET_NEEDS_TLS_MESSAGE.to_owned());
     }
     Ok(certificates)
 }
@@ -104,7 +104,7 @@ async fn reconcile_certs_unless_cached(
     desired: &Desired,
     peers: Option<PeerConnections>,
 ) -> Result<Certificates, ReconcileFailed> {
-    let users = context.indexes.etcd_users(&desired.identity);
+    let users = context.indexes.users_within_limit(&desired.identity);
     let users = users.as_deref().unwrap_or_default();
     let are_plain = peers.unwrap_or_default() == PeerConnections::Plain;
     // The first members may be configured for TLS before the status says so.
@@ -157,10 +157,10 @@ async fn reconcile_certs_unless_cached(
     let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
     let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
     if stability == CertStability::Lasting && secrets.count >= expected {
-        context.memory.extend_certificate_cache(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
-    } else if !settled && expected > MANY_SECRETS_THRESHOLD {
+        context.memory.set_certificate_cache_ttl(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
+    } else if !settled && expected > SLOW_RETRY_SECRET_COUNT {
         let seconds = u64::try_from(expected).unwrap_or(u64::MAX);
-        context.memory.extend_certificate_cache(cluster, Duration::from_secs(seconds));
+        context.memory.set_certificate_cache_ttl(cluster, Duration::from_secs(seconds));
     }
     Ok(found)
 }
@@ -177,7 +177,7 @@ fn hash_certificate_inputs(
     (DesiredStateVersion::from_cluster(cluster), &identity.domain, ca_bundle_names, uids, secrets)
         .hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
-    let bundle = context.stores.template_ca_config_map_name(identity);
+    let bundle = context.stores.pod_template_ca_bundle_name(identity);
     let exists =
         bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
     (bundle, exists, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
@@ -294,7 +294,7 @@ impl CertificateReconciler<'_> {
             (None, Some(before)) => {
                 return self.keep_certs_while_disabling_tls(before, &copy).await;
             }
-            (None, None) => &TLS_WHILE_DISABLING,
+            (None, None) => &SETTINGS_WHILE_DISABLING_TLS,
         };
         let (joined, join_problem) = self.next_join_credentials(&copy, before.as_ref()).await?;
         // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
@@ -305,7 +305,7 @@ impl CertificateReconciler<'_> {
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
         let policy = self.external_ca_policy(before.as_ref(), &joined, &signers);
         let (names, peer_names) = (self.server_certificate_names(), identity.member_dns_names());
-        let joined_cas = self.join.cas_in_use(&joined);
+        let joined_cas = self.join.external_cas_to_trust(&joined);
         let target = DesiredCertificates {
             signers: &signers,
             own: own.as_ref(),
@@ -326,9 +326,14 @@ impl CertificateReconciler<'_> {
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
-            state.note = self.join.advice(&joined, &next, &target).or(advice);
+            state.note =
+                self.join.ca_rotation_and_trust_warnings(&joined, &next, &target).or(advice);
         }
-        self.join.withhold_lost_ca_restarts(&mut certificates, &target, &identity.ca_secret_name());
+        self.join.block_restarts_after_ca_loss(
+            &mut certificates,
+            &target,
+            &identity.ca_secret_name(),
+        );
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);
@@ -339,15 +344,17 @@ impl CertificateReconciler<'_> {
         certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
         let settled = settled && certificates.users_without.is_empty();
         let stability = match settled {
-            true if self.join.is_secret_in_use() => CertStability::from_settled(is_bootstrapped),
-            true if is_stable_without_polling(&next, &target, policy) => CertStability::Lasting,
+            true if self.join.is_join_secret_in_use() => {
+                CertStability::from_settled(is_bootstrapped)
+            }
+            true if can_skip_certificate_polling(&next, &target, policy) => CertStability::Lasting,
             _ => CertStability::from_settled(settled),
         };
         Ok((certificates, stability))
     }
 
     /// Returns `spec.tls.trustIssuerForClients`.
-    fn trusts_issuer(&self) -> Option<bool> {
+    fn trusts_issuer_for_clients(&self) -> Option<bool> {
         self.cluster.spec.tls.as_ref()?.trust_issuer_for_clients
     }
 
@@ -357,7 +364,7 @@ impl CertificateReconciler<'_> {
         join_credentials: &JoinCredentials,
         signers: &ClusterCas,
     ) -> ExternalCaPolicy {
-        match (self.trusts_issuer(), current) {
+        match (self.trusts_issuer_for_clients(), current) {
             (Some(true), _) => ExternalCaPolicy::Accepted,
             // If the field is unset, keep accepting the clients that are already accepted. Trust in a joined cluster's
             // CA says nothing about the issuer.
@@ -430,8 +437,8 @@ impl CertificateReconciler<'_> {
             }),
             users_without: BTreeMap::new(),
             is_awaited: false,
-            external: join_credentials.access(in_use)?,
-            trusts_joined_peers: join_credentials.are_peers_trusted_by(in_use),
+            external: join_credentials.build_external_member_access(in_use)?,
+            trusts_joined_peers: join_credentials.is_any_peer_ca_trusted(in_use),
         })
     }
 
@@ -453,7 +460,7 @@ impl CertificateReconciler<'_> {
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
         let is_joined_ca = joined.any(|ca| own.server.is_signed_by(ca));
-        if !tls.client_certificates || self.trusts_issuer().is_some() || is_joined_ca {
+        if !tls.client_certificates || self.trusts_issuer_for_clients().is_some() || is_joined_ca {
             return None;
         }
         let are_accepted = policy == ExternalCaPolicy::Accepted && !own.authorities.is_empty();
@@ -557,7 +564,7 @@ impl CertificateReconciler<'_> {
 
 /// Whether the next certificate reconcile can wait for [`WATCHED_CERTS_RECHECK_INTERVAL`]. True if the operator issues
 /// every certificate itself, and no rotation step is due within that interval.
-fn is_stable_without_polling(
+fn can_skip_certificate_polling(
     active: &ActiveCertificates,
     target: &DesiredCertificates<'_>,
     policy: ExternalCaPolicy,
@@ -578,8 +585,8 @@ pub(crate) async fn read_current_certificates(
     let found = secret.as_ref().and_then(render::client_from_secret);
     let joined = secret.as_ref().map(join_secret::read_stored_credentials).unwrap_or_default();
     Ok(found.map(|(client, in_use)| Certificates {
-        external: joined.access(&in_use).unwrap_or_default(),
-        trusts_joined_peers: joined.are_peers_trusted_by(&in_use),
+        external: joined.build_external_member_access(&in_use).unwrap_or_default(),
+        trusts_joined_peers: joined.is_any_peer_ca_trusted(&in_use),
         client: Some(client),
         accepted: Some(identity.ca_bundle_name(&in_use.ca_bundle_hash())),
         ..Certificates::default()

@@ -23,7 +23,7 @@ impl CertificateReconciler<'_> {
         target: &DesiredCertificates<'_>,
         policy: ExternalCaPolicy,
     ) -> Result<ActiveCertificates, TlsError> {
-        let target = &self.join.limit_rotation(before, target);
+        let target = &self.join.postpone_unsafe_ca_rotation(before, target);
         let next = before.next_rotation_step_with_policy(target, policy)?;
         if !before.is_ca_removed_in(&next) || self.trusts_all_member_certificates(&next).await? {
             return Ok(next);

@@ -40,7 +40,7 @@ pub(in crate::controller) enum Priority {
 const PRIORITIES: [Priority; 3] = [Priority::Background, Priority::Urgent, Priority::Edit];
 
 /// A number that orders requests by their arrival.
-type Ticket = u64;
+type ArrivalNumber = u64;
 
 #[derive(Clone, Copy)]
 enum QueueEntryState {
@@ -49,7 +49,7 @@ enum QueueEntryState {
         priority: Priority,
     },
     Waiting {
-        ticket: Ticket,
+        ticket: ArrivalNumber,
         priority: Priority,
     },
     /// The cluster is being reconciled. If another reconcile has been requested meanwhile, `again` holds its priority.
@@ -60,12 +60,12 @@ enum QueueEntryState {
 }
 
 #[derive(Default)]
-struct RunningCount {
+struct RunningReconcileCounts {
     all: usize,
     background: usize,
 }
 
-impl RunningCount {
+impl RunningReconcileCounts {
     fn has_room(&self, priority: Priority, limit: usize) -> bool {
         let unreserved = limit - limit / 8;
         match priority {
@@ -89,13 +89,13 @@ impl RunningCount {
 #[derive(Default)]
 struct NamespaceQueue {
     /// For each priority, the names of the waiting clusters.
-    waiting: [BTreeMap<Ticket, String>; PRIORITIES.len()],
-    running: RunningCount,
+    waiting: [BTreeMap<ArrivalNumber, String>; PRIORITIES.len()],
+    running: RunningReconcileCounts,
 }
 
 impl NamespaceQueue {
     /// Returns the namespace's sort key (running reconciles, oldest ticket), or `None` if it cannot start a reconcile.
-    fn rank(&self, priority: Priority) -> Option<(usize, Ticket)> {
+    fn serving_order_key(&self, priority: Priority) -> Option<(usize, ArrivalNumber)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
         let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
         has_room.then_some((self.running.all, *ticket))
@@ -110,10 +110,10 @@ pub(super) struct FairQueue {
     timers: BTreeSet<(Instant, ClusterKey)>,
     namespaces: BTreeMap<String, NamespaceQueue>,
     /// For each priority, the namespaces that may start a reconcile, in the order in which they will be served.
-    startable: [BTreeMap<(usize, Ticket), String>; PRIORITIES.len()],
-    waiting_since: BTreeMap<Ticket, Instant>,
-    running: RunningCount,
-    next_ticket: Ticket,
+    startable: [BTreeMap<(usize, ArrivalNumber), String>; PRIORITIES.len()],
+    waiting_since: BTreeMap<ArrivalNumber, Instant>,
+    running: RunningReconcileCounts,
+    next_ticket: ArrivalNumber,
 }
 
 impl FairQueue {
@@ -130,11 +130,11 @@ impl FairQueue {
             }
             Some(&mut QueueEntryState::Scheduled { at, priority: planned }) => {
                 self.timers.remove(&(at, key.clone()));
-                (self.issue_ticket(now), priority.max(planned))
+                (self.record_request_arrival(now), priority.max(planned))
             }
             None => {
                 *self.counts.entry(key.0.clone()).or_default() += 1;
-                (self.issue_ticket(now), priority)
+                (self.record_request_arrival(now), priority)
             }
         };
         self.enqueue(key, ticket, priority);
@@ -166,14 +166,14 @@ impl FairQueue {
         }
     }
 
-    fn enqueue(&mut self, key: &ClusterKey, ticket: Ticket, priority: Priority) {
+    fn enqueue(&mut self, key: &ClusterKey, ticket: ArrivalNumber, priority: Priority) {
         self.clusters.insert(key.clone(), QueueEntryState::Waiting { ticket, priority });
         self.update_namespace(&key.0, |it| {
             it.waiting[priority as usize].insert(ticket, key.1.clone())
         });
     }
 
-    fn pop_next_startable_cluster(&mut self) -> Option<(ClusterKey, Ticket, Priority)> {
+    fn pop_next_startable_cluster(&mut self) -> Option<(ClusterKey, ArrivalNumber, Priority)> {
         let allowed =
             PRIORITIES.into_iter().filter(|it| self.running.has_room(*it, MAX_RUNNING_RECONCILES));
         let firsts =
@@ -222,17 +222,17 @@ impl FairQueue {
     ///
     /// More clusters mean a longer interval, but large namespaces should not slow the polling of a small one. So the
     /// count is (clusters in `namespace`) * (number of namespaces), capped at the total number of clusters.
-    pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
+    pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())
     }
 
     /// Returns how many clusters are waiting for a reconcile slot, and when the longest wait began.
-    pub(super) fn backlog(&self) -> (usize, Option<Instant>) {
+    pub(super) fn backlog_size_and_start(&self) -> (usize, Option<Instant>) {
         (self.waiting_since.len(), self.waiting_since.values().next().copied())
     }
 
-    fn issue_ticket(&mut self, now: Instant) -> Ticket {
+    fn record_request_arrival(&mut self, now: Instant) -> ArrivalNumber {
         self.next_ticket += 1;
         self.waiting_since.insert(self.next_ticket, now);
         self.next_ticket
@@ -245,12 +245,12 @@ impl FairQueue {
         change: impl FnOnce(&mut NamespaceQueue) -> T,
     ) -> T {
         let queue = self.namespaces.entry(name.to_owned()).or_default();
-        let before = PRIORITIES.map(|priority| queue.rank(priority));
+        let before = PRIORITIES.map(|priority| queue.serving_order_key(priority));
         let result = change(queue);
         for (priority, before) in PRIORITIES.into_iter().zip(before) {
             let startable = &mut self.startable[priority as usize];
             before.and_then(|rank| startable.remove(&rank));
-            startable.extend(queue.rank(priority).map(|rank| (rank, name.to_owned())));
+            startable.extend(queue.serving_order_key(priority).map(|rank| (rank, name.to_owned())));
         }
         if queue.running.all == 0 && queue.waiting.iter().all(BTreeMap::is_empty) {
             self.namespaces.remove(name);
@@ -282,9 +282,9 @@ mod tests {
         for name in ["c", "a", "b", "c"] {
             queue.request(&key("n", name), Urgent, now);
         }
-        assert_eq!(queue.backlog(), (3, Some(now)));
+        assert_eq!(queue.backlog_size_and_start(), (3, Some(now)));
         assert_eq!(start_all(&mut queue, now), ["c", "a", "b"].map(|name| key("n", name)));
-        assert_eq!(queue.backlog(), (0, None));
+        assert_eq!(queue.backlog_size_and_start(), (0, None));
     }
 
     #[test]
@@ -300,7 +300,10 @@ mod tests {
         queue.request(&key("quiet", "demo"), Edit, now);
         assert_eq!(queue.start_next(now, |_| false), None);
         assert_eq!(
-            (queue.effective_fleet_size("quiet"), queue.effective_fleet_size("0")),
+            (
+                queue.cluster_count_for_poll_interval("quiet"),
+                queue.cluster_count_for_poll_interval("0")
+            ),
             (11, queue.cluster_count())
         );
         queue.finish(&key(0, 0), None, now);
@@ -356,6 +359,6 @@ mod tests {
         let started: Vec<_> = from_fn(|| queue.start_next(now, |it| it.1 == "down")).collect();
         assert_eq!(started.len(), MAX_RUNNING_RECONCILES / 2 + 1);
         assert!(started.contains(&key(0, "degraded")));
-        assert_eq!(queue.backlog().0, 1000 - MAX_RUNNING_RECONCILES / 2);
+        assert_eq!(queue.backlog_size_and_start().0, 1000 - MAX_RUNNING_RECONCILES / 2);
     }
 }

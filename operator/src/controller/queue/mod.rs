@@ -61,8 +61,8 @@ impl WorkQueue {
 
     /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. See
     /// [`FairQueue::effective_fleet_size`].
-    pub(super) fn effective_fleet_size(&self, namespace: &str) -> usize {
-        self.lock().effective_fleet_size(namespace)
+    pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
+        self.lock().cluster_count_for_poll_interval(namespace)
     }
 
     /// Calls `reconcile` for each cluster that becomes due, until `shutdown` completes. Then waits for the running
@@ -81,7 +81,7 @@ impl WorkQueue {
                 let (began, work) = (Instant::now(), reconcile(key.clone()));
                 running.push(async move { (key, work.await.delay_and_priority(began.elapsed())) });
             }
-            let (depth, oldest) = self.lock().backlog();
+            let (depth, oldest) = self.lock().backlog_size_and_start();
             gauges.set_backlog(depth, oldest);
             let timer = OptionFuture::from(self.lock().next_timer().map(sleep_until));
             tokio::select! {

@@ -38,11 +38,11 @@ use crate::{
 pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
-const NO_SHARD_LEASE: &str = "none";
+const UNCLAIMED_SHARD_LEASE_VALUE: &str = "none";
 /// The field manager of `status.shardLease`. The other status fields use another manager, so that applying them neither
 /// sets nor removes `shardLease`.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
-const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
+const CLUSTER_RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
 const OUTDATED_CRD_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Selects the clusters of one shard. A cluster must match both selectors.
@@ -56,7 +56,7 @@ pub struct ShardSelectors {
 
 /// Whether this operator shard should manage, claim, release or ignore a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ownership {
+pub(super) enum ShardOwnershipDecision {
     Manage,
     /// Another shard manages the cluster.
     Ignore,
@@ -83,7 +83,7 @@ pub(super) struct Shard {
 
 #[derive(Default)]
 struct ShardState {
-    /// The number of [`WorkPermit`]s that are currently held for each cluster.
+    /// The number of [`ClusterOwnershipGuard`]s that are currently held for each cluster.
     permits: BTreeMap<ClusterKey, usize>,
     /// The clusters that this shard is releasing, each with its cached `resourceVersion` from before the release.
     releasing: BTreeMap<ClusterKey, Option<String>>,
@@ -91,12 +91,12 @@ struct ShardState {
 }
 
 /// A guard that keeps this shard from handing a cluster to another shard while work on the cluster is in progress.
-pub(super) struct WorkPermit<'a> {
+pub(super) struct ClusterOwnershipGuard<'a> {
     shard: &'a Shard,
     cluster: ClusterKey,
 }
 
-impl Drop for WorkPermit<'_> {
+impl Drop for ClusterOwnershipGuard<'_> {
     fn drop(&mut self) {
         let permits = &mut self.shard.lock().permits;
         if let Some(count) = permits.remove(&self.cluster).filter(|count| *count > 1) {
@@ -128,40 +128,46 @@ impl Shard {
     }
 
     /// Decides whether this shard should manage, claim, release or ignore `cluster`. Pass the latest cached object.
-    pub(super) fn ownership(&self, cluster: &EtcdCluster) -> Ownership {
+    pub(super) fn decide_ownership(&self, cluster: &EtcdCluster) -> ShardOwnershipDecision {
         let is_selected = self.is_selected(cluster);
         let Some((own, unsharded)) = &self.leases else {
             return match (is_selected, cluster.shard_lease()) {
-                (false, _) => Ownership::Ignore,
-                (true, None | Some(NO_SHARD_LEASE)) => Ownership::Manage,
+                (false, _) => ShardOwnershipDecision::Ignore,
+                (true, None | Some(UNCLAIMED_SHARD_LEASE_VALUE)) => ShardOwnershipDecision::Manage,
                 // Without leader election, this operator cannot tell whether that shard is running.
-                (true, Some(_)) => Ownership::Unmanaged,
+                (true, Some(_)) => ShardOwnershipDecision::Unmanaged,
             };
         };
         let holder = cluster.shard_lease().unwrap_or(unsharded);
         let is_releasing =
             self.lock().releasing.get(&cluster_key(cluster)) == Some(&cluster.resource_version());
         match (holder == own, is_selected) {
-            (true, true) if !is_releasing => Ownership::Manage,
-            (true, _) => Ownership::Release,
-            (false, false) if holder == NO_SHARD_LEASE || holder == unsharded => {
-                Ownership::Unmanaged
+            (true, true) if !is_releasing => ShardOwnershipDecision::Manage,
+            (true, _) => ShardOwnershipDecision::Release,
+            (false, false) if holder == UNCLAIMED_SHARD_LEASE_VALUE || holder == unsharded => {
+                ShardOwnershipDecision::Unmanaged
             }
-            (false, false) => Ownership::Ignore,
-            (false, true) if holder == NO_SHARD_LEASE => Ownership::Claim,
-            (false, true) => Ownership::AwaitRelease(holder.to_owned()),
+            (false, false) => ShardOwnershipDecision::Ignore,
+            (false, true) if holder == UNCLAIMED_SHARD_LEASE_VALUE => ShardOwnershipDecision::Claim,
+            (false, true) => ShardOwnershipDecision::AwaitRelease(holder.to_owned()),
         }
     }
 
     /// Returns a guard that keeps the cluster in this shard, or `None` if this operator does not manage the cluster.
-    pub(super) fn try_acquire_work_permit(&self, key: ClusterKey) -> Option<WorkPermit<'_>> {
+    pub(super) fn try_acquire_ownership_guard(
+        &self,
+        key: ClusterKey,
+    ) -> Option<ClusterOwnershipGuard<'_>> {
         // A cluster that is not in the cache always gets a guard. The only work is to report it as missing, which any
         // shard can safely do.
-        if self.cached_cluster(&key).is_some_and(|it| self.ownership(&it) != Ownership::Manage) {
+        if self
+            .cached_cluster(&key)
+            .is_some_and(|it| self.decide_ownership(&it) != ShardOwnershipDecision::Manage)
+        {
             return None;
         }
         *self.lock().permits.entry(key.clone()).or_default() += 1;
-        Some(WorkPermit { shard: self, cluster: key })
+        Some(ClusterOwnershipGuard { shard: self, cluster: key })
     }
 
     pub(super) fn cached_cluster(
@@ -189,10 +195,10 @@ impl Shard {
             && namespaces.is_none_or(|it| it.get(&ObjectRef::new(&namespace)).is_some())
     }
 
-    async fn claim(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
+    async fn claim_cluster(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
         let own = self.leases.as_ref().filter(|(own, unsharded)| own != unsharded);
         if write_shard_lease(kube, cluster, own.map(|(own, _)| own.as_str())).await?
-            == ShardWriteOutcome::Pruned
+            == ShardLeaseWriteOutcome::Pruned
         {
             self.lock().pruned_at = Some(Instant::now());
         }
@@ -204,13 +210,17 @@ impl Shard {
         self.lock().pruned_at.is_some_and(|at| at.elapsed() < OUTDATED_CRD_RETRY_DELAY)
     }
 
-    async fn release_unless_busy(&self, kube: &Client, cluster: &EtcdCluster) -> kube::Result<()> {
+    async fn release_cluster_if_idle(
+        &self,
+        kube: &Client,
+        cluster: &EtcdCluster,
+    ) -> kube::Result<()> {
         let key = cluster_key(cluster);
         if self.lock().permits.contains_key(&key) {
             return Ok(());
         }
         self.lock().releasing.insert(key, cluster.resource_version());
-        write_shard_lease(kube, cluster, Some(NO_SHARD_LEASE)).await.map(drop)
+        write_shard_lease(kube, cluster, Some(UNCLAIMED_SHARD_LEASE_VALUE)).await.map(drop)
     }
 
     fn lock(&self) -> MutexGuard<'_, ShardState> {
@@ -225,13 +235,19 @@ pub(super) async fn reconcile_ownership(
     context: &ReconcileContext,
 ) -> Result<Option<Requeue>, ReconcileFailed> {
     let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
-    let ownership = shard.ownership(cluster);
-    if ownership != Ownership::Release {
+    let ownership = shard.decide_ownership(cluster);
+    if ownership != ShardOwnershipDecision::Release {
         shard.clear_pending_release(&key);
     }
-    let is_unmanaged =
-        !matches!(ownership, Ownership::Manage | Ownership::Ignore | Ownership::Release);
-    if context.gauges.set_unmanaged(&key, is_unmanaged) && ownership == Ownership::Unmanaged {
+    let is_unmanaged = !matches!(
+        ownership,
+        ShardOwnershipDecision::Manage
+            | ShardOwnershipDecision::Ignore
+            | ShardOwnershipDecision::Release
+    );
+    if context.gauges.set_unmanaged(&key, is_unmanaged)
+        && ownership == ShardOwnershipDecision::Unmanaged
+    {
         let ((namespace, name), lease) = (&key, cluster.shard_lease());
         info!(
             namespace,
@@ -242,30 +258,33 @@ pub(super) async fn reconcile_ownership(
         );
     }
     match ownership {
-        Ownership::Manage => return Ok(None),
-        Ownership::Ignore | Ownership::Unmanaged => {
+        ShardOwnershipDecision::Manage => return Ok(None),
+        ShardOwnershipDecision::Ignore | ShardOwnershipDecision::Unmanaged => {
             context.forget_cluster(&key);
             return Ok(Some(Requeue::OnChange));
         }
-        Ownership::Release => {
+        ShardOwnershipDecision::Release => {
             context.forget_cluster(&key);
-            shard.release_unless_busy(kube, cluster).await.map_err(ReconcileFailed::Status)?;
-            return Ok(Some(Requeue::After(RELEASE_RETRY_DELAY)));
+            shard.release_cluster_if_idle(kube, cluster).await.map_err(ReconcileFailed::Status)?;
+            return Ok(Some(Requeue::After(CLUSTER_RELEASE_RETRY_DELAY)));
         }
-        Ownership::Claim | Ownership::AwaitRelease(_) if shard.is_crd_outdated() => {}
-        Ownership::Claim => shard.claim(kube, cluster).await.map_err(ReconcileFailed::Status)?,
-        Ownership::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
+        ShardOwnershipDecision::Claim | ShardOwnershipDecision::AwaitRelease(_)
+            if shard.is_crd_outdated() => {}
+        ShardOwnershipDecision::Claim => {
+            shard.claim_cluster(kube, cluster).await.map_err(ReconcileFailed::Status)?
+        }
+        ShardOwnershipDecision::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
     }
     let delay = context.memory.next_backoff_delay(
         cluster,
         "shard".to_owned(),
-        context.idle_interval(&key.0),
+        context.idle_reconcile_interval(&key.0),
     );
     Ok(Some(Requeue::After(delay)))
 }
 
 #[derive(PartialEq, Eq)]
-enum ShardWriteOutcome {
+enum ShardLeaseWriteOutcome {
     DoneOrOutdated,
     Pruned,
 }
@@ -275,7 +294,7 @@ async fn write_shard_lease(
     kube: &Client,
     cluster: &EtcdCluster,
     lease: Option<&str>,
-) -> kube::Result<ShardWriteOutcome> {
+) -> kube::Result<ShardLeaseWriteOutcome> {
     let (namespace, name) = cluster_key(cluster);
     let patch = Patch::Merge(json!({
         "metadata": {"resourceVersion": cluster.resource_version()},
@@ -293,10 +312,10 @@ async fn write_shard_lease(
                 "cannot assign the cluster to an operator shard, because the installed CRD lacks \
                  status.shardLease. Apply this release's CRDs"
             );
-            return Ok(ShardWriteOutcome::Pruned);
+            return Ok(ShardLeaseWriteOutcome::Pruned);
         }
         Err(kube::Error::Api(answer)) if [404, 409].contains(&answer.code) => {}
         Err(error) => return Err(error),
     }
-    Ok(ShardWriteOutcome::DoneOrOutdated)
+    Ok(ShardLeaseWriteOutcome::DoneOrOutdated)
 }

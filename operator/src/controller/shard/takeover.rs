@@ -20,7 +20,7 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use super::{Ownership, Shard};
+use super::{Shard, ShardOwnershipDecision};
 use crate::{
     api::EtcdCluster,
     cluster::identity::ClusterKey,
@@ -57,12 +57,13 @@ impl PendingTakeovers {
 impl Shard {
     /// Returns the clusters that this shard is waiting to take over from the shard that uses `lease`. Also drops
     /// pending takeovers that are no longer needed.
-    fn clusters_held_by(&self, lease: &str) -> Vec<Arc<EtcdCluster>> {
+    fn clusters_awaiting_takeover_from(&self, lease: &str) -> Vec<Arc<EtcdCluster>> {
         let (mut pending, mut held) = (self.takeovers.lock(), Vec::new());
-        let awaited = Ownership::AwaitRelease(lease.to_owned());
+        let awaited = ShardOwnershipDecision::AwaitRelease(lease.to_owned());
         let mut keys = pending.remove(lease).unwrap_or_default();
         keys.retain(|key| {
-            let cluster = self.cached_cluster(key).filter(|it| self.ownership(it) == awaited);
+            let cluster =
+                self.cached_cluster(key).filter(|it| self.decide_ownership(it) == awaited);
             cluster.map(|cluster| held.push(cluster)).is_some()
         });
         if !keys.is_empty() {
@@ -80,7 +81,7 @@ pub(in crate::controller) async fn take_over_clusters(context: &ReconcileContext
         let leases: Vec<String> = pending.lock().keys().cloned().collect();
         for lease in leases.into_iter().filter(|lease| contested.insert(lease.clone())) {
             attempts.push(async move {
-                take_over_from(&lease, context).await;
+                take_over_from_shard(&lease, context).await;
                 lease
             });
         }
@@ -92,7 +93,7 @@ pub(in crate::controller) async fn take_over_clusters(context: &ReconcileContext
     }
 }
 
-async fn take_over_from(lease: &str, context: &ReconcileContext) {
+async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
     let (shard, options) = (&*context.shard, &context.options);
     let (Some(own), Some((namespace, name))) = (&options.leadership, lease.split_once('/')) else {
         return wait_until_released(shard, lease).await;
@@ -120,7 +121,7 @@ async fn take_over_from(lease: &str, context: &ReconcileContext) {
 
 async fn wait_until_released(shard: &Shard, lease: &str) {
     let (began, mut is_logged) = (Instant::now(), false);
-    while let Some(example) = shard.clusters_held_by(lease).first() {
+    while let Some(example) = shard.clusters_awaiting_takeover_from(lease).first() {
         if began.elapsed() >= TAKEOVER_WARNING_DELAY && !std::mem::replace(&mut is_logged, true) {
             let (namespace, cluster) = (&example.metadata.namespace, &example.metadata.name);
             warn!(
@@ -139,11 +140,11 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
 /// Claims the clusters that this shard is taking over from the shard that uses `lease`. If a claim fails, that
 /// cluster's next reconcile queues the takeover again.
 async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
-    let clusters = shard.clusters_held_by(lease);
+    let clusters = shard.clusters_awaiting_takeover_from(lease);
     shard.takeovers.lock().remove(lease);
     let claim = |cluster: Arc<EtcdCluster>| async move {
         if !shard.is_crd_outdated()
-            && let Err(error) = shard.claim(kube, &cluster).await
+            && let Err(error) = shard.claim_cluster(kube, &cluster).await
         {
             debug!(lease, %error, "failed to take over a cluster from another shard");
         }

@@ -57,7 +57,7 @@ impl ReconcileRound<'_> {
     ) -> Result<bool, ReconcileFailed> {
         let desired = self.desired;
         if desired.paused {
-            return self.report_pause_on_users().await.map(|()| true);
+            return self.write_paused_user_statuses().await.map(|()| true);
         }
         let serves_tls = observed.pods.values().any(|pod| pod.tls.is_some());
         let users = self.enforce_user_limit().await?;
@@ -131,8 +131,9 @@ impl ReconcileRound<'_> {
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
-    async fn report_pause_on_users(&self) -> Result<(), ReconcileFailed> {
-        let users = self.context.indexes.etcd_users(&self.desired.identity).unwrap_or_default();
+    async fn write_paused_user_statuses(&self) -> Result<(), ReconcileFailed> {
+        let users =
+            self.context.indexes.users_within_limit(&self.desired.identity).unwrap_or_default();
         let has_changed = |user: &&Arc<EtcdUser>| {
             let known = user.status.as_ref().and_then(|it| it.observed_generation);
             known != user.metadata.generation

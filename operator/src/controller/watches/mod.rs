@@ -39,7 +39,7 @@ use crate::{
     memory::cluster_key,
     observe::{
         ClusterIndexes, CompressedObject, LatestBackupTracker, ObjectCaches, ObjectCompressor,
-        cluster_of_backup_pod, cluster_of_claim, cluster_of_user,
+        cluster_name_of_pvc, cluster_name_of_user, cluster_of_backup_pod,
     },
     resources::backup::agent_pod::BACKUP_LABEL,
     validate::cluster_identity,
@@ -85,14 +85,14 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     let (pods, mut writer) = reflector::store();
     // The receiver lives as long as the watches.
     let on_pod_change = move |cluster| drop(touch.send(cluster));
-    watches.watch_managed_kind(
+    watches.watch_managed_objects(
         CacheRequirement::Required,
         trim::trim_pod_spec,
         move |it| writer.apply_watcher_event(it),
         on_pod_change,
     );
-    let (claims, mut writer) = IndexedStore::with_writer(cluster_of_claim);
-    watches.watch_managed_kind(
+    let (claims, mut writer) = IndexedStore::with_writer(cluster_name_of_pvc);
+    watches.watch_managed_objects(
         CacheRequirement::Required,
         |_| (),
         move |it| drop(writer.apply(it)),
@@ -102,11 +102,11 @@ pub(super) fn watch_clusters(client: &Client, options: &Options) -> ClusterWatch
     let stores = ObjectCaches {
         pods,
         claims: indexes.claims.store.clone(),
-        stateful_sets: watches.cache_managed_kind(CacheRequirement::Required),
-        config_maps: watches.cache_managed_kind(CacheRequirement::Required),
-        services: watches.cache_managed_kind(CacheRequirement::Required),
-        budgets: watches.cache_managed_kind(CacheRequirement::Required),
-        policies: watches.cache_managed_kind(CacheRequirement::Optional),
+        stateful_sets: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
+        config_maps: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
+        services: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
+        budgets: watches.watch_and_cache_managed_objects(CacheRequirement::Required),
+        policies: watches.watch_and_cache_managed_objects(CacheRequirement::Optional),
         users: indexes.users.store.clone(),
         latest_backups: LatestBackupTracker::default(),
         changed: Arc::default(),
@@ -135,14 +135,16 @@ pub(super) fn watch_backups(
     let (pod_store, mut writer) = IndexedStore::with_writer(cluster_of_backup_pod);
     latest.set_pod_cache(pod_store.clone());
     let config = paged_watcher_config().labels(BACKUP_LABEL);
-    let pods = watches.events::<Pod>(config, CacheRequirement::Required).filter_map(move |event| {
-        let event = event.modify(|pod| {
-            pod.managed_fields_mut().clear();
-            trim::trim_pod_spec(pod);
-        });
-        writer.apply(&event);
-        ready(into_object(event))
-    });
+    let pods = watches.watch_event_stream::<Pod>(config, CacheRequirement::Required).filter_map(
+        move |event| {
+            let event = event.modify(|pod| {
+                pod.managed_fields_mut().clear();
+                trim::trim_pod_spec(pod);
+            });
+            writer.apply(&event);
+            ready(into_object(event))
+        },
+    );
     let (store, mut writer) =
         IndexedStore::with_writer(|it: &EtcdBackup| it.spec.cluster_ref.name.clone());
     let policy = options.policy.clone();
@@ -202,7 +204,11 @@ impl<'a> WatchBuilder<'a> {
         Self { client, options, queue, streams: Vec::new() }
     }
 
-    fn events<K>(&self, config: watcher::Config, requirement: CacheRequirement) -> WatchEvents<K>
+    fn watch_event_stream<K>(
+        &self,
+        config: watcher::Config,
+        requirement: CacheRequirement,
+    ) -> WatchEvents<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
         K: Clone + DeserializeOwned + Debug + Send + 'static,
@@ -216,7 +222,8 @@ impl<'a> WatchBuilder<'a> {
         &self,
         requirement: CacheRequirement,
     ) -> WatchEvents<K> {
-        let events = self.events::<DeserializeGuard<K>>(paged_watcher_config(), requirement);
+        let events =
+            self.watch_event_stream::<DeserializeGuard<K>>(paged_watcher_config(), requirement);
         let events = events.filter_map(|event| ready(skip_unparsable_object(event)));
         events.map(|event| event.modify(trim::trim_custom_resource)).boxed()
     }
@@ -226,20 +233,22 @@ impl<'a> WatchBuilder<'a> {
         // All clusters of a namespace share one index group, whose key is "".
         let (store, mut writer) = IndexedStore::with_writer(|_| String::new());
         let (mut triggers, policy) =
-            (ReconcileTriggers::for_cluster_edits(&self.queue), self.options.policy.clone());
+            (ReconcileTriggers::with_edit_priority(&self.queue), self.options.policy.clone());
         let cached = store.store.clone();
         let events = self.custom_resource_events::<EtcdCluster>(CacheRequirement::Required).map(
             move |event| {
                 let event = event.modify(|cluster| policy.enforce_on_cluster(cluster));
                 let before = writer.apply(&event);
                 let is_deleted = matches!(event, Event::Delete(_));
-                triggers.on_event(&event, |after| match before.filter(|_| !is_deleted) {
-                    Some(before) if !needs_reconcile(&before, after) => Vec::new(),
-                    // The temporary cluster of a drill (restore test) changes shards together with this cluster.
-                    _ => [cluster_key(after)]
-                        .into_iter()
-                        .chain(find_drill_cluster(after, &cached))
-                        .collect(),
+                triggers.request_reconciles_for_event(&event, |after| {
+                    match before.filter(|_| !is_deleted) {
+                        Some(before) if !needs_reconcile(&before, after) => Vec::new(),
+                        // The temporary cluster of a drill (restore test) changes shards together with this cluster.
+                        _ => [cluster_key(after)]
+                            .into_iter()
+                            .chain(find_drill_cluster(after, &cached))
+                            .collect(),
+                    }
                 });
             },
         );
@@ -248,17 +257,17 @@ impl<'a> WatchBuilder<'a> {
     }
 
     fn watch_users(&mut self) -> IndexedStore<EtcdUser> {
-        let (store, mut writer) = IndexedStore::with_writer(cluster_of_user);
+        let (store, mut writer) = IndexedStore::with_writer(cluster_name_of_user);
         let mut triggers = ReconcileTriggers::new(&self.queue);
         let events =
             self.custom_resource_events::<EtcdUser>(CacheRequirement::Optional).map(move |event| {
                 let event = event.modify(trim::fill_empty_cluster_ref);
                 writer.apply(&event);
-                triggers.on_event(&event, |user| {
+                triggers.request_reconciles_for_event(&event, |user| {
                     // A user that moves to another cluster affects both clusters.
                     let left = user.status.as_ref().and_then(|status| status.cluster.clone());
                     let namespace = user.namespace().unwrap_or_default();
-                    let names = [cluster_of_user(user)].into_iter().chain(left);
+                    let names = [cluster_name_of_user(user)].into_iter().chain(left);
                     names.map(move |name| (namespace.clone(), name))
                 });
             });
@@ -282,8 +291,8 @@ impl<'a> WatchBuilder<'a> {
         );
         let events = results.map(move |result| match result {
             Ok(event) => {
-                writer.apply(&event);
-                triggers.on_event(&event, owning_cluster);
+                writer.apply_secret_event(&event);
+                triggers.request_reconciles_for_event(&event, owning_cluster);
             }
             Err(error) if is_denied(&error) => writer.mark_outdated(),
             Err(_) => {}
@@ -310,7 +319,7 @@ impl<'a> WatchBuilder<'a> {
                     }
                 });
                 writer.apply_watcher_event(&event);
-                triggers.on_event(&event, |namespace| {
+                triggers.request_reconciles_for_event(&event, |namespace| {
                     let clusters = clusters.objects_in_group(&namespace.name_any(), "");
                     clusters.into_iter().map(|it| cluster_key(&it))
                 });
@@ -319,12 +328,12 @@ impl<'a> WatchBuilder<'a> {
         Some(store)
     }
 
-    fn cache_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
+    fn watch_and_cache_managed_objects<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
         requirement: CacheRequirement,
     ) -> Store<CompressedObject<K>> {
         let (store, mut writer) = reflector::store();
-        self.watch_managed_kind(
+        self.watch_managed_objects(
             requirement,
             |_| (),
             move |event| writer.apply_watcher_event(event),
@@ -335,7 +344,7 @@ impl<'a> WatchBuilder<'a> {
 
     /// Watches the objects of one built-in kind that the operator created. Passes each event to `update_cache`, and
     /// then each affected cluster to `on_change`.
-    fn watch_managed_kind<K: NamespacedResource + Send + Sync + 'static>(
+    fn watch_managed_objects<K: NamespacedResource + Send + Sync + 'static>(
         &mut self,
         requirement: CacheRequirement,
         trim: fn(&mut K),
@@ -346,13 +355,16 @@ impl<'a> WatchBuilder<'a> {
             (ObjectCompressor::default(), ReconcileTriggers::new(&self.queue));
         let config =
             paged_watcher_config().labels(&format!("{MANAGED_BY_SELECTOR},!{BACKUP_LABEL}"));
-        let events = self.events::<K>(config, requirement).map(move |event| {
+        let events = self.watch_event_stream::<K>(config, requirement).map(move |event| {
             let event = event.modify(|object| {
                 object.managed_fields_mut().clear();
                 trim(object);
             });
             update_cache(&compress_watch_event(&compressor, &event));
-            triggers.on_event(&event, owning_cluster).into_iter().for_each(&on_change);
+            triggers
+                .request_reconciles_for_event(&event, owning_cluster)
+                .into_iter()
+                .for_each(&on_change);
         });
         self.streams.push(events.boxed());
     }

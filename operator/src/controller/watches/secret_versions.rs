@@ -15,7 +15,7 @@ use super::triggers::owning_cluster;
 use crate::cluster::identity::ClusterKey;
 
 /// The versions of each cluster's Secrets. The inner map is `hash(Secret name) -> hash(resourceVersion)`.
-type VersionsByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
+type SecretVersionHashesByCluster = BTreeMap<ClusterKey, BTreeMap<u64, u64>>;
 
 /// The number of a cluster's Secrets, and a hash of their names and `resourceVersion`s.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -29,9 +29,9 @@ pub(in crate::controller) struct SecretVersions(Arc<Mutex<SecretVersionsState>>)
 
 #[derive(Default)]
 struct SecretVersionsState {
-    current: VersionsByCluster,
+    current: SecretVersionHashesByCluster,
     /// The versions received so far while the watch is listing the Secrets.
-    listed: VersionsByCluster,
+    listed: SecretVersionHashesByCluster,
     /// Whether the recorded versions may be outdated, because the API server has denied the watch request.
     is_outdated: bool,
 }
@@ -49,7 +49,7 @@ impl SecretVersions {
         self.lock().is_outdated = true;
     }
 
-    pub(super) fn apply(&self, event: &Event<PartialObjectMeta<Secret>>) {
+    pub(super) fn apply_secret_event(&self, event: &Event<PartialObjectMeta<Secret>>) {
         let state = &mut *self.lock();
         state.is_outdated &= matches!(event, Event::Init | Event::InitApply(_));
         match event {
@@ -67,7 +67,7 @@ impl SecretVersions {
 }
 
 fn record_version(
-    by_cluster: &mut VersionsByCluster,
+    by_cluster: &mut SecretVersionHashesByCluster,
     secret: &PartialObjectMeta<Secret>,
     exists: bool,
 ) {

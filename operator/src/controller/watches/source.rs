@@ -69,20 +69,20 @@ where
 {
     let (sync, mut is_logged) = (metrics.register_watch_cache(K::plural(&()).into_owned()), false);
     let mut is_excused = requirement == CacheRequirement::Shortcut;
-    sync.set_pending(!is_excused);
+    sync.set_sync_pending(!is_excused);
     let events = watcher::watcher(api, config).backoff(WatchBackoff::default());
     let events = events.inspect(move |event| match event {
-        Ok(Event::Init) => sync.set_pending(!is_excused),
+        Ok(Event::Init) => sync.set_sync_pending(!is_excused),
         Ok(Event::InitDone) => {
-            sync.set_pending(false);
+            sync.set_sync_pending(false);
             (is_excused, is_logged) = (requirement == CacheRequirement::Shortcut, false);
         }
         Ok(_) => {}
         Err(failed @ watcher::Error::InitialListFailed(error)) => {
-            let is_unavailable = matches!(status_code(failed), Some(403 | 404));
+            let is_unavailable = matches!(http_status_code(failed), Some(403 | 404));
             is_excused = requirement == CacheRequirement::Shortcut
                 || requirement == CacheRequirement::Optional && is_unavailable;
-            sync.set_pending(!is_excused);
+            sync.set_sync_pending(!is_excused);
             if !std::mem::replace(&mut is_logged, true) {
                 let next = if is_excused { "continuing without caching them" } else { "retrying" };
                 warn!(
@@ -105,10 +105,10 @@ where
 }
 
 pub(super) fn is_denied(error: &watcher::Error) -> bool {
-    status_code(error) == Some(403)
+    http_status_code(error) == Some(403)
 }
 
-fn status_code(error: &watcher::Error) -> Option<u16> {
+fn http_status_code(error: &watcher::Error) -> Option<u16> {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match error {
         InitialListFailed(kube::Error::Api(status))

@@ -11,7 +11,7 @@ use crate::{
     api::{DesiredStateVersion, EtcdCluster},
     cluster::identity::ClusterKey,
     controller::queue::{Priority, WorkQueue},
-    resources::backup::agent_pod::CLUSTER_LABEL,
+    resources::backup::agent_pod::BACKUP_SOURCE_CLUSTER_LABEL,
 };
 
 const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
@@ -30,13 +30,13 @@ impl ReconcileTriggers {
     }
 
     /// Like [`Self::new`], but queues reconciles at [`Priority::Edit`]. Used for the watch on EtcdClusters.
-    pub(super) fn for_cluster_edits(queue: &WorkQueue) -> Self {
+    pub(super) fn with_edit_priority(queue: &WorkQueue) -> Self {
         Self { priority: Priority::Edit, ..Self::new(queue) }
     }
 
     /// Requests a reconcile of each cluster that `event` affects, and returns these clusters. `affected` maps an object
     /// to its clusters. The cache must already have applied `event`.
-    pub(super) fn on_event<K, I: IntoIterator<Item = ClusterKey>>(
+    pub(super) fn request_reconciles_for_event<K, I: IntoIterator<Item = ClusterKey>>(
         &mut self,
         event: &Event<K>,
         affected: impl FnOnce(&K) -> I,
@@ -62,7 +62,7 @@ impl ReconcileTriggers {
 pub(super) fn owning_cluster(object: &impl Resource) -> Option<ClusterKey> {
     // The log archiver pod has no instance label, so that no Service of the user selects it.
     let labels = object.labels();
-    let cluster = labels.get(INSTANCE_LABEL).or_else(|| labels.get(CLUSTER_LABEL))?;
+    let cluster = labels.get(INSTANCE_LABEL).or_else(|| labels.get(BACKUP_SOURCE_CLUSTER_LABEL))?;
     Some((object.namespace()?, cluster.clone()))
 }
 

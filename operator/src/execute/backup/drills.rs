@@ -12,7 +12,7 @@ use serde_json::Value;
 use tracing::info;
 
 use crate::{
-    agent::protocol::MISSING_IDENTITY_MESSAGE,
+    agent::protocol::MISSING_DECRYPTION_KEY_MESSAGE,
     api::{
         Bootstrap, DrillStatus, EtcdBackup, EtcdCluster, PodTemplate, Restore, RetentionPolicy,
         TlsMode, version::EtcdVersion,
@@ -44,7 +44,7 @@ impl Executor<'_> {
         };
         let backups: Api<EtcdBackup> = self.namespaced_api();
         let mut existing = backups.list(&ListParams::default()).await?.items;
-        if existing.iter().any(|it| self.could_prune_drill_backup(it)) {
+        if existing.iter().any(|it| self.is_scheduled_backup_in_progress(it)) {
             // The drill stays due.
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
@@ -60,7 +60,7 @@ impl Executor<'_> {
             self.cluster.spec.backup.as_ref().is_some_and(|it| it.identity_secret_ref.is_some());
         if !has_keys && backup.status.as_ref().is_some_and(|it| it.is_encrypted()) {
             let why = format!(
-                "the backup {MISSING_IDENTITY_MESSAGE} spec.backup.identitySecretRef. To turn \
+                "the backup {MISSING_DECRYPTION_KEY_MESSAGE} spec.backup.identitySecretRef. To turn \
                  drills off instead, remove spec.backup.drill"
             );
             return Ok(failed(&backup.name_any(), why));
@@ -100,7 +100,7 @@ impl Executor<'_> {
 
     /// Whether `backup` is a scheduled backup of this cluster that may be running now. A drill (restore test) waits for
     /// it, because a scheduled backup prunes old backups and could delete the one being restored.
-    fn could_prune_drill_backup(&self, backup: &EtcdBackup) -> bool {
+    fn is_scheduled_backup_in_progress(&self, backup: &EtcdBackup) -> bool {
         backup.spec.cluster_ref.name == self.desired.identity.name
             && backup.annotations().contains_key(SCHEDULED_ANNOTATION)
             && backup.status.as_ref().is_none_or(|it| !it.phase.is_final() && it.message.is_none())

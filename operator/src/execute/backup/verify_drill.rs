@@ -132,5 +132,5 @@ async fn compact_and_hash(
     if let Some(to) = compact_revision.filter(|it| *it > 0) {
         member.compact(to).await?;
     }
-    member.hash(revision).await
+    member.hash_kv_at_revision(revision).await
 }

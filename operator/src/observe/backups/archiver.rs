@@ -92,7 +92,7 @@ pub struct ContinuousBackupView {
 
 impl ContinuousBackupView {
     /// Reason of the `BackedUp` condition while writes are not being stored.
-    pub(crate) const FALLING_BEHIND: &str = "FallingBehind";
+    pub(crate) const FALLING_BEHIND_REASON: &str = "FallingBehind";
 
     pub(super) fn new(
         archiver: Option<LogArchiverPodView>,
@@ -103,7 +103,7 @@ impl ContinuousBackupView {
         Self {
             stalled_since,
             was_behind: conditions
-                .any(|it| it.type_ == BACKED_UP && it.reason == Self::FALLING_BEHIND),
+                .any(|it| it.type_ == BACKED_UP && it.reason == Self::FALLING_BEHIND_REASON),
             follower: archiver,
             made_from: None,
             known: status.backup.as_ref().and_then(|it| it.continuous.clone()).unwrap_or_default(),

@@ -14,13 +14,13 @@ use super::{
 use crate::{
     agent::protocol::{
         CERTIFICATES_REQUIRED_MESSAGE, LATEST_BACKUP, LATEST_RESTORE_TARGET,
-        MISSING_IDENTITY_MESSAGE, NO_AGENT_IMAGE_MESSAGE,
+        MISSING_DECRYPTION_KEY_MESSAGE, NO_AGENT_IMAGE_MESSAGE,
     },
     api::{
         BackupOptions, BackupPhase, BackupWaitReason, EtcdBackup, EtcdBackupSpec, EtcdBackupStatus,
         EtcdCluster, RestorePhase, SecretReference, legacy_messages,
         restore_target::{
-            InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_prefix_hint,
+            InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_at_sign_hint,
         },
         version::EtcdVersion,
     },
@@ -221,7 +221,7 @@ fn with_decryption_keys(
     // A point-in-time restore is not checked, because the operator does not know which backup it will use.
     if source.by_name && source.is_encrypted && keys.is_none() {
         return Err(format!(
-            "EtcdBackup {} {MISSING_IDENTITY_MESSAGE} {spec_path}.identitySecretRef",
+            "EtcdBackup {} {MISSING_DECRYPTION_KEY_MESSAGE} {spec_path}.identitySecretRef",
             source.backup
         ));
     }
@@ -478,7 +478,8 @@ impl RestoreResolver<'_> {
             // A backup fails permanently one hour after its creation.
             BackupPhase::Failed if is_retry_due => (missing, None),
             phase => {
-                let legacy = status.message.as_deref().map(legacy_messages::backup_wait_reason);
+                let legacy =
+                    status.message.as_deref().map(legacy_messages::infer_backup_wait_reason);
                 let reason = status.reason.or(legacy);
                 let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
                 (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
@@ -493,7 +494,7 @@ impl RestoreResolver<'_> {
             RestoreSourceError::from_api_error(&format!("read EtcdBackup {name}"), &error)
         })?;
         let backup = found.ok_or_else(|| {
-            let hint = missing_prefix_hint(name).filter(|_| self.cluster.is_bootstrapped());
+            let hint = missing_at_sign_hint(name).filter(|_| self.cluster.is_bootstrapped());
             let hint = hint.map_or_else(String::new, |hint| format!(". Hint: {hint}"));
             format!("there is no EtcdBackup named {name} in namespace {namespace}{hint}")
         })?;

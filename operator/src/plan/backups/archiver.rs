@@ -19,19 +19,19 @@ use crate::{
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long the operator waits before it recreates a log archiver pod that lacks its cloud workload identity.
-const ARCHIVER_RECREATE_MIN_AGE: SignedDuration = SignedDuration::from_mins(1);
+const ARCHIVER_POD_RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long the log archiver pod may take to become ready after a full backup, in addition to its upload interval.
 const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// How many full backups in a row the log archiver may request before back-off starts. On a busy cluster, the archiver
 /// needs two backups to catch up with the writes.
-const MAX_IMMEDIATE_BACKUPS: usize = 2;
+const MAX_BACKUPS_BEFORE_BACKOFF: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// How far back the log archiver's full backups are counted when computing the delay before the next one.
-const BACKOFF_LOOKBACK: SignedDuration = SignedDuration::from_hours(24);
+const BACKOFF_HISTORY_WINDOW: SignedDuration = SignedDuration::from_hours(24);
 /// How long the log archiver must stream writes after a full backup for that backup to count as useful. Useful backups
 /// do not increase the delay before the next one.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
@@ -54,7 +54,7 @@ pub(in crate::plan) fn archiver_task(
     let backups = observed.backups.as_ref().filter(|it| it.options.continuous.is_some())?;
     let may_archive = observed.status.has_started() && !is_restoring;
     let made_from = backups.log.made_from.as_ref();
-    let is_old_enough = |since: Timestamp| now.duration_since(since) >= ARCHIVER_RECREATE_MIN_AGE;
+    let is_old_enough = |since: Timestamp| now.duration_since(since) >= ARCHIVER_POD_RECREATE_DELAY;
     match &backups.log.follower {
         None => (may_archive && made_from.is_some()).then_some(Task::Follow { pod }),
         Some(it) if !may_archive || it.is_over || it.gone_by.is_some() => end(it),
@@ -147,11 +147,11 @@ fn is_full_backup_backing_off(
     let counts = |&&created: &&Timestamp| {
         let has_helped =
             stalled.is_some_and(|it| it.duration_since(created) >= BACKOFF_RESET_PERIOD);
-        let is_recent = now.duration_since(created) < BACKOFF_LOOKBACK;
+        let is_recent = now.duration_since(created) < BACKOFF_HISTORY_WINDOW;
         Some(created) >= backups.since && is_recent && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();
-    let Some(doublings) = in_a_row.checked_sub(MAX_IMMEDIATE_BACKUPS) else { return false };
+    let Some(doublings) = in_a_row.checked_sub(MAX_BACKUPS_BEFORE_BACKOFF) else { return false };
     let delay =
         (0..doublings).fold(MIN_BACKOFF_DELAY, |delay, _| (delay * 2).min(MAX_BACKOFF_DELAY));
     let last = latest.for_log.last().copied().max(latest.completed);

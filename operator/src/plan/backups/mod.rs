@@ -37,7 +37,7 @@ pub(super) fn backup_tasks(
     let is_pinned = is_restoring || has_source && (!is_blocked || is_recorded());
     let is_deferred = || must_defer_maintenance(desired, observed, now);
     let all = [
-        drill_task(desired, observed, plan, now),
+        restore_test_task(desired, observed, plan, now),
         stop_restore_task(observed),
         discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
@@ -46,7 +46,7 @@ pub(super) fn backup_tasks(
         backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
         archiver::archiver_task(desired, observed, is_restoring, now),
-        drill_comparison_task(observed, plan),
+        restore_test_comparison_task(observed, plan),
     ];
     all.into_iter().flatten().collect()
 }
@@ -98,7 +98,12 @@ fn scheduled_backup(desired: &Desired, backups: &BackupsView, now: Timestamp) ->
 /// Returns the next task of a drill (restore test). A drill starts only after this cluster's pods run the etcd image in
 /// the spec, which proves that the image can be pulled. Otherwise a drill could fail to pull the image, and the backup
 /// would be reported as bad.
-fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestamp) -> Option<Task> {
+fn restore_test_task(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    now: Timestamp,
+) -> Option<Task> {
     let (cluster, drill) = (|| desired.identity.drill_cluster_name(), observed.drill.as_ref());
     let end = || {
         let drill = drill.filter(|it| !it.terminating)?;
@@ -126,7 +131,7 @@ fn drill_task(desired: &Desired, observed: &Observed, plan: &Plan, now: Timestam
 
 /// In a cluster that was created for a drill (restore test), returns the task that compares the restored keys with the
 /// backup. Returns `None` until the cluster serves requests, and once the status has the result.
-fn drill_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
+fn restore_test_comparison_task(observed: &Observed, plan: &Plan) -> Option<Task> {
     let serves = observed.membership.members().is_some() && plan.waiting.is_none();
     let is_reported = observed.status.backup.is_some();
     let backup = observed.proves.as_ref().filter(|_| serves && !is_reported)?;

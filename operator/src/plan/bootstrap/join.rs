@@ -34,7 +34,7 @@ pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "The operator cannot rea
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
-    if let Some(earlier) = bootstrap::wait_for_leftover_pvc_decision(desired, observed) {
+    if let Some(earlier) = bootstrap::leftover_pvcs_wait_reason(desired, observed) {
         return Some(Plan::wait(earlier));
     }
     let found = host.found.as_ref().map_err(Clone::clone);

@@ -44,10 +44,7 @@ pub(super) fn restored_backup_name(observed: &Observed) -> Option<&String> {
 
 /// Returns a reason to delay the bootstrap if a deleted cluster with this name left PVCs behind. Those PVCs may hold
 /// the newest data, so the user must first choose to adopt or ignore them.
-pub(super) fn wait_for_leftover_pvc_decision(
-    desired: &Desired,
-    observed: &Observed,
-) -> Option<Waiting> {
+pub(super) fn leftover_pvcs_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let earlier = observed.earlier.clone();
     let earlier = earlier.filter(|_| observed.stateful_set.is_none())?;
     let ClusterIdentity { name, namespace, .. } = desired.identity.clone();
@@ -61,7 +58,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     if started.is_none() && desired.size == 0 {
         return Plan::default();
     }
-    match (wait_for_leftover_pvc_decision(desired, observed), started) {
+    match (leftover_pvcs_wait_reason(desired, observed), started) {
         (Some(earlier), _) => Plan::wait(earlier),
         (None, Some(first)) => continue_legacy_bootstrap(desired, observed, first),
         (None, None) => seed::plan(desired, observed, now),
@@ -75,7 +72,7 @@ pub(super) fn needs_seed_pods(plan: &Plan, observed: &Observed) -> bool {
 
 /// Changes the plan's waiting reason from "no quorum" to "waiting for the initial members" while a new cluster starts
 /// up. Applies only if no member has ever responded and no data is lost.
-pub(super) fn treat_outage_as_first_start(
+pub(super) fn report_startup_instead_of_outage(
     plan: Plan,
     desired: &Desired,
     observed: &Observed,
@@ -85,11 +82,15 @@ pub(super) fn treat_outage_as_first_start(
         return plan;
     }
     let wanted = u32::try_from(observed.status.members.len()).unwrap_or(MAX_CLUSTER_SIZE);
-    Plan { waiting: Some(wait_for_initial_members(desired, observed, wanted)), ..plan }
+    Plan { waiting: Some(initial_members_wait_reason(desired, observed, wanted)), ..plan }
         .with_rule(names::BEGIN)
 }
 
-fn wait_for_initial_members(desired: &Desired, observed: &Observed, initial_size: u32) -> Waiting {
+fn initial_members_wait_reason(
+    desired: &Desired,
+    observed: &Observed,
+    initial_size: u32,
+) -> Waiting {
     let answering = observed.reports.values().filter(|report| report.is_ok()).count();
     Waiting::FirstMembers {
         answering,
@@ -107,7 +108,7 @@ fn continue_legacy_bootstrap(desired: &Desired, observed: &Observed, initial_siz
         config: Some(member_config::bootstrap_config_files(desired, &ids)),
         replicas: Some(initial_size),
         protected_voters: initial_size,
-        ..Plan::wait(wait_for_initial_members(desired, observed, initial_size))
+        ..Plan::wait(initial_members_wait_reason(desired, observed, initial_size))
     }
 }
 

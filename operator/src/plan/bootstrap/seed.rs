@@ -21,10 +21,10 @@ use crate::{
 
 /// How long bootstrap waits for a seed pod (which creates a data directory) that is scheduled but has not finished.
 /// After that, the cluster starts with only the members that have data, if they are a majority.
-const SCHEDULED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+const STARTING_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How long bootstrap waits for seed pods (which create the data directories) that are unschedulable, rejected or
 /// failed. After that, the cluster starts with only the members that have data, if they are a majority.
-const BLOCKED_SEED_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
+const STUCK_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// The minimum time that a failed seed pod is kept before a retry, so that the user can read its error.
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
@@ -33,7 +33,7 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 /// Extra time that a seed pod (which initializes a volume) gets to start, compared with a member pod. After that, the
 /// operator makes the kubelet retry the pod. The margin avoids needless retries, which slow down the pod's later
 /// deletion by a second.
-const SEED_POD_RESYNC_MARGIN: SignedDuration = SignedDuration::from_secs(1);
+const KUBELET_RETRY_EXTRA_DELAY: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
 const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -50,12 +50,12 @@ pub enum SeedStep {
     /// Record the cluster ID and the initial members in the status. `volumes` holds PVC UIDs by ordinal.
     Record { cluster: InitialCluster, volumes: BTreeMap<u32, String> },
     /// Delete seed pods. `pods` holds their UIDs by ordinal.
-    Delete { pods: BTreeMap<u32, String>, how: SeedDeletion },
+    Delete { pods: BTreeMap<u32, String>, how: SeedPodDeletionMode },
 }
 
 /// The mode in which seed pods are deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SeedDeletion {
+pub enum SeedPodDeletionMode {
     /// Delete with a grace period.
     Graceful,
     /// Delete with a grace period, and remove the pods' labels. Otherwise pod anti-affinity would keep the member pods
@@ -116,14 +116,14 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
 pub(in crate::plan) fn delete_all_seed_pods(observed: &Observed) -> Option<SeedStep> {
     let seeds = observed.seeds.iter();
     if observed.status.cluster_id.is_some() {
-        return delete_seed_pods(seeds, SeedDeletion::ForMembers);
+        return delete_seed_pods(seeds, SeedPodDeletionMode::ForMembers);
     }
-    delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedDeletion::Graceful)
+    delete_seed_pods(seeds.filter(|(_, it)| !it.pod.terminating), SeedPodDeletionMode::Graceful)
 }
 
 fn delete_seed_pods<'a>(
     seeds: impl Iterator<Item = (&'a u32, &'a SeedPodView)>,
-    mode: SeedDeletion,
+    mode: SeedPodDeletionMode,
 ) -> Option<SeedStep> {
     let pods: BTreeMap<_, _> = seeds.map(|(ordinal, it)| (*ordinal, it.pod.uid.clone())).collect();
     (!pods.is_empty()).then_some(SeedStep::Delete { pods, how: mode })
@@ -144,15 +144,15 @@ impl SeedPlanner<'_> {
         let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
         self.record_cluster_if_seeded()
-            .or_else(|| self.reduce_initial_size())
-            .or_else(|| delete_seed_pods(useless, SeedDeletion::Graceful))
-            .or_else(|| delete_seed_pods(stuck, SeedDeletion::Forced))
-            .or_else(|| self.resync_stuck_pod())
+            .or_else(|| self.reduce_initial_member_count())
+            .or_else(|| delete_seed_pods(useless, SeedPodDeletionMode::Graceful))
+            .or_else(|| delete_seed_pods(stuck, SeedPodDeletionMode::Forced))
+            .or_else(|| self.plan_kubelet_retry())
             .or_else(|| self.create_missing_seeds())
     }
 
     fn record_cluster_if_seeded(&self) -> Option<SeedStep> {
-        let volume = |ordinal| Some((ordinal, self.undeleted_pvc(ordinal)?.uid.clone()));
+        let volume = |ordinal| Some((ordinal, self.non_terminating_pvc(ordinal)?.uid.clone()));
         let volumes: BTreeMap<_, _> = self.seeded_pods().filter_map(|(it, _)| volume(it)).collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
@@ -163,22 +163,22 @@ impl SeedPlanner<'_> {
     ///
     /// The other members join later. If their pods started now, they could occupy the nodes that the initialized
     /// volumes are bound to.
-    fn reduce_initial_size(&self) -> Option<SeedStep> {
+    fn reduce_initial_member_count(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedPodView> = self.seeded_pods().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
         let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
-        let timeout = if is_starting { SCHEDULED_SEED_TIMEOUT } else { BLOCKED_SEED_TIMEOUT };
+        let timeout = if is_starting { STARTING_SEED_POD_TIMEOUT } else { STUCK_SEED_POD_TIMEOUT };
         let latest = seeded.values().filter_map(|seed| seed.pod.started).max()?;
         let is_majority = seeded.len() >= quorum_size(usize::try_from(self.desired.size).ok()?);
         let members = u32::try_from(seeded.len()).ok()?;
-        let can_be_recorded = self.undeleted_pvc(0).is_some();
+        let can_be_recorded = self.non_terminating_pvc(0).is_some();
         (is_majority && can_be_recorded && self.now.duration_since(latest) >= timeout)
             .then_some(SeedStep::Limit { members })
     }
 
-    fn resync_stuck_pod(&self) -> Option<SeedStep> {
+    fn plan_kubelet_retry(&self) -> Option<SeedStep> {
         let mut seeds = self.observed.seeds.iter();
-        let now = self.now - SEED_POD_RESYNC_MARGIN;
+        let now = self.now - KUBELET_RETRY_EXTRA_DELAY;
         let stuck = seeds
             .find(|(it, seed)| is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, now));
         stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
@@ -200,13 +200,13 @@ impl SeedPlanner<'_> {
     }
 
     /// Returns the PVC of an initial member, unless it is being deleted.
-    fn undeleted_pvc(&self, ordinal: u32) -> Option<&ClaimView> {
+    fn non_terminating_pvc(&self, ordinal: u32) -> Option<&ClaimView> {
         let claim = self.observed.claims.get(&ordinal);
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
     fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
-        let claim = self.undeleted_pvc(ordinal);
+        let claim = self.non_terminating_pvc(ordinal);
         let inputs =
             claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
@@ -222,7 +222,8 @@ impl SeedPlanner<'_> {
     /// longer the wait.
     fn may_retry_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let Some(ended) = seed.ended.max(seed.pod.created) else { return true };
-        let began = self.undeleted_pvc(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
+        let began =
+            self.non_terminating_pvc(ordinal).and_then(|claim| claim.created).unwrap_or(ended);
         let pause = ended.duration_since(began).clamp(MIN_RETRY_DELAY, MAX_RETRY_DELAY);
         self.now.duration_since(ended) >= pause
     }

@@ -23,7 +23,10 @@ pub(in crate::plan) fn would_pod_deletion_lose_data(
     is_claim_deleted(observed, ordinal, records.next())
 }
 
-pub(crate) fn member_on_deleted_claim(desired: &Desired, observed: &Observed) -> Option<String> {
+pub(crate) fn member_name_with_deleted_pvc(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<String> {
     let mut members = observed.status.members.iter();
     let member = members.find(|member| {
         let ordinal = desired.identity.ordinal_of_name(&member.name);

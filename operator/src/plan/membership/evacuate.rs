@@ -4,7 +4,7 @@
 //! one at a time. Each is removed only after its replacement is a voter, so the cluster stays at its desired size.
 
 use super::{
-    deleted_claim::{is_claim_deleted, member_on_deleted_claim, would_pod_deletion_lose_data},
+    deleted_claim::{is_claim_deleted, member_name_with_deleted_pvc, would_pod_deletion_lose_data},
     steps,
 };
 use crate::{
@@ -70,7 +70,7 @@ pub(in crate::plan) fn postpone_scale_to_zero(
     if desired.size > 0 {
         return None;
     }
-    member_on_deleted_claim(desired, observed)?;
+    member_name_with_deleted_pvc(desired, observed)?;
     let members = observed.membership.members().unwrap_or_default().iter();
     let is_ours = |it: &Member| desired.identity.ordinal_of_member(&it.peer_urls).is_some();
     if members.clone().any(|it| !it.learner && !is_ours(it)) {
@@ -145,7 +145,7 @@ pub(in crate::plan) fn block_data_losing_restart(
 
 pub(crate) fn deleted_pvc_wait_reason(desired: &Desired, observed: &Observed) -> Option<Waiting> {
     let replaceable =
-        || Some(Waiting::VolumeGoing { member: member_on_deleted_claim(desired, observed)? });
+        || Some(Waiting::VolumeGoing { member: member_name_with_deleted_pvc(desired, observed)? });
     manual_repair_advice(desired, observed).or_else(replaceable)
 }
 

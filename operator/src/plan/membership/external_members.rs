@@ -49,7 +49,8 @@ pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<
     let is_approved = externals_not_being_removed(cluster).next().is_none();
     // The first promotion never waits, because the backup must be taken from a managed voter.
     let has_source = cluster.voters().next().is_some();
-    removal_backup::wait_for_backup(cluster).filter(|_| ends_majority && is_approved && has_source)
+    removal_backup::wait_for_pre_removal_backup(cluster)
+        .filter(|_| ends_majority && is_approved && has_source)
 }
 
 /// Removes the next external member whose removal the user has approved. Unhealthy members go first and the leader
@@ -81,7 +82,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
     }
-    if let Some(waiting) = removal_backup::wait_for_backup(cluster).filter(|_| may_serve(member.id))
+    if let Some(waiting) =
+        removal_backup::wait_for_pre_removal_backup(cluster).filter(|_| may_serve(member.id))
     {
         return RuleOutcome::Wait(waiting);
     }

@@ -28,7 +28,7 @@ const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 ///
 /// etcd rejects new members until the voters have been connected for 5 s. This timeout is well above that, so a
 /// rejection that outlasts it has another cause.
-const SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+const ADD_SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.
 pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
@@ -139,12 +139,12 @@ fn has_learner_timed_out(cluster: &Cluster<'_>, ordinal: u32, id: u64, now: Time
     let pod = cluster.observed.pods.get(&ordinal);
     let waits = pod.and_then(|pod| pod.trouble.as_deref());
     let waits = waits.is_some_and(|trouble| trouble.starts_with("Unschedulable"));
-    let since = learner_since(cluster, id).or_else(|| pod?.created);
+    let since = learner_added_at(cluster, id).or_else(|| pod?.created);
     let long = since.is_some_and(|since| now.duration_since(since) > LEARNER_TIMEOUT);
     long && !waits && !cluster.observed.receiving.contains(&ordinal)
 }
 
-fn learner_since(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
+fn learner_added_at(cluster: &Cluster<'_>, id: u64) -> Option<Timestamp> {
     Some(cluster.observed.member_status_by_id(id)?.learner_since.as_ref()?.0)
 }
 
@@ -157,7 +157,7 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
     let was_removed = exit.is_some_and(|exit| exit.message.contains(MEMBER_REMOVED_MESSAGE));
     // The previous member's pod exits with the same message, correctly.
     let created = pod.and_then(|pod| pod.created);
-    let times = learner_since(cluster, member.id).zip(created);
+    let times = learner_added_at(cluster, member.id).zip(created);
     let is_its_own =
         times.is_some_and(|(since, created)| since.duration_since(created) < TIMESTAMP_RESOLUTION);
     !member.has_started() && was_removed && is_its_own
@@ -176,7 +176,7 @@ fn promote_unresponsive_learner(
     member: &Member,
 ) -> RuleOutcome {
     let is_alone = cluster.others.is_empty();
-    let keeps_quorum = cluster.gate.check_unresponsive_promotion().is_ok();
+    let keeps_quorum = cluster.gate.check_unresponsive_learner_promotion().is_ok();
     if is_alone && cluster.is_running(ordinal) && keeps_quorum {
         return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
     }
@@ -193,7 +193,7 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
     let first_joined = learners.iter().all(|(at, it)| it.has_started() || cluster.is_running(*at));
     let first_is_young = learners.iter().all(|(ordinal, _)| {
         let created = cluster.observed.pods.get(ordinal).and_then(|pod| pod.created);
-        created.is_none_or(|created| now.duration_since(created) <= SECOND_LEARNER_TIMEOUT)
+        created.is_none_or(|created| now.duration_since(created) <= ADD_SECOND_LEARNER_TIMEOUT)
     });
     if !fits || !first_joined || !first_is_young || cluster.gate.unhealthy_voters().next().is_some()
     {

@@ -41,7 +41,7 @@ pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Op
 }
 
 /// Returns a reason to wait if removing the external members requires a backup that is not complete yet.
-pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn wait_for_pre_removal_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let backup = backup_name(desired, observed);
     let is_complete = backup.as_ref().and_then(|name| is_backup_complete(observed, name));
@@ -52,7 +52,7 @@ pub(super) fn wait_for_backup(cluster: &Cluster<'_>) -> Option<Waiting> {
     Some(Waiting::BackupBeforeRemoval {
         backup,
         trouble: latest.and_then(|it| Some(it.failing.as_ref()?.1.clone())),
-        command: external_removal::approval_without_backup(cluster)
+        command: external_removal::removal_approval_skipping_backup(cluster)
             .kubectl_command(&desired.identity),
     })
 }

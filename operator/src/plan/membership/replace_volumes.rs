@@ -51,7 +51,7 @@ pub(in crate::plan) fn replace_outdated_volumes(
     }
     match rollout::disruption_blocker(cluster) {
         Some(why) => postpone_replacement(cluster, why),
-        None if has_spare => remove_next_member(cluster),
+        None if has_spare => remove_voter_with_outdated_pvc(cluster),
         None => steps::add_learner(cluster),
     }
 }
@@ -97,7 +97,7 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     outdated_voters(cluster).next().is_some()
         && desired.refused.is_none()
         && !(volumes::is_claim_template_outdated(desired, observed)
-            && is_stateful_set_held(cluster, now))
+            && is_stateful_set_recreation_blocked(cluster, now))
         && cluster.others.is_empty()
         && volumes::database_size_if_too_large(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
@@ -110,7 +110,7 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
 ///
 /// Such a block can last indefinitely. The volume replacement therefore gives up its spare member, and lets the status
 /// report the block instead.
-fn is_stateful_set_held(cluster: &Cluster<'_>, now: Timestamp) -> bool {
+fn is_stateful_set_recreation_blocked(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)
         && effective_spec::keeps_current_pod_template(desired, observed, now);
@@ -145,13 +145,13 @@ pub(in crate::plan) fn update_claim_template(
     // While a spec edit is postponed or invalid, the StatefulSet is the only record of the settings in use.
     let is_safe = set.template.as_ref() == Some(&desired.template_hash)
         && desired.refused.is_none()
-        && !is_stateful_set_held(cluster, now);
+        && !is_stateful_set_recreation_blocked(cluster, now);
     (is_safe && (is_due || volumes::is_storage_class_change_reverted(desired, observed)))
         .then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
 }
 
 /// Removes a voter with an outdated PVC. The leader goes last, so that leadership moves only once.
-fn remove_next_member(cluster: &Cluster<'_>) -> RuleOutcome {
+fn remove_voter_with_outdated_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
     let is_follower = |member: &Member| cluster.observed.leader() != Some(member.id);
     let next = outdated_voters(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
     let Some((ordinal, member)) = next else { return RuleOutcome::Settled };

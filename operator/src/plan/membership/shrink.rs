@@ -116,13 +116,14 @@ fn would_leave_too_few_copies(cluster: &Cluster<'_>) -> bool {
 
 /// The longest expected time between the creation of a PVC and the creation of its pod. The StatefulSet controller
 /// creates the two in quick succession, so an older PVC is assumed to be left over from an earlier pod.
-const MAX_PVC_TO_POD_DELAY: SignedDuration = SignedDuration::from_secs(2);
+const MAX_PVC_AGE_AT_POD_CREATION: SignedDuration = SignedDuration::from_secs(2);
 
 /// Whether `claim` holds no data: it was created for `pod`, and that pod has never run. Deleting such a PVC is
 /// pointless, because the StatefulSet controller would create it again.
 fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     let made = claim.created.zip(pod.created);
-    let for_it = made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_TO_POD_DELAY);
+    let for_it =
+        made.is_some_and(|(claim, pod)| pod.duration_since(claim) <= MAX_PVC_AGE_AT_POD_CREATION);
     for_it && !pod.has_run() && !pod.terminating
 }
 

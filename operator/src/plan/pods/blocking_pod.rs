@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Action> {
-    restart_blocking_pod_action(cluster.observed, &cluster.members.keys().copied().collect())
+    restart_pod_blocking_stateful_set(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
 /// Restarts a stuck pod that keeps the StatefulSet from creating a member's pod, in a cluster without quorum. etcd's
@@ -29,10 +29,13 @@ pub(in crate::plan) fn unblock_pods_without_quorum(
 ) -> Option<Action> {
     let files = observed.config.iter().flat_map(|files| files.keys());
     let members = files.filter_map(|name| member_config::ordinal_of_file(&desired.identity, name));
-    (desired.size > 0).then(|| restart_blocking_pod_action(observed, &members.collect()))?
+    (desired.size > 0).then(|| restart_pod_blocking_stateful_set(observed, &members.collect()))?
 }
 
-fn restart_blocking_pod_action(observed: &Observed, members: &BTreeSet<u32>) -> Option<Action> {
+fn restart_pod_blocking_stateful_set(
+    observed: &Observed,
+    members: &BTreeSet<u32>,
+) -> Option<Action> {
     let without_pod = members.iter().rev().find(|ordinal| !observed.pods.contains_key(ordinal))?;
     let mut below = observed.pods.range(..without_pod);
     let (ordinal, _) = below.find(|(ordinal, pod)| {

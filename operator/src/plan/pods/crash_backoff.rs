@@ -17,9 +17,9 @@ use crate::{
 
 /// How long a container must have run before the operator skips its restart back-off by recreating the pod. This also
 /// limits how often a pod is recreated.
-const MIN_CONTAINER_UPTIME: SignedDuration = SignedDuration::from_secs(10);
+const MIN_UPTIME_TO_SKIP_BACKOFF: SignedDuration = SignedDuration::from_secs(10);
 /// A container that has not restarted this long after its exit is assumed to be in the kubelet's restart back-off.
-const BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
+const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
 /// How old a scheduled pod without an IP address must be before the operator assumes that the kubelet is backing off
 /// from mounting its volume. Includes a margin, because creation times have a resolution of one second.
 const VOLUME_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(2);
@@ -74,7 +74,7 @@ pub(in crate::plan) fn is_stuck_in_volume_backoff(
 /// Whether a container ran normally, was killed, and now waits in the kubelet's restart back-off.
 fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
     let Some(exit) = pod.last_exit.as_ref().filter(|_| !pod.running) else { return false };
-    let is_overdue = |finished| now.duration_since(finished) >= BACKOFF_DETECTION_DELAY;
+    let is_overdue = |finished| now.duration_since(finished) >= RESTART_BACKOFF_DETECTION_DELAY;
     let waits = match &pod.trouble {
         Some(_) => data_loss::is_crash_looping(pod),
         // The kubelet reports `CrashLoopBackOff` at least 10 s late. A normal restart takes about one second, so a much
@@ -82,6 +82,6 @@ fn is_killed_and_backing_off(pod: &PodView, now: Timestamp) -> bool {
         None => exit.finished.is_some_and(is_overdue),
     };
     let killed = SIGKILL_SIGTERM_EXIT_CODES.contains(&exit.code) && exit.reason != "OOMKilled";
-    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_CONTAINER_UPTIME);
+    let ran_well = exit.ran.is_some_and(|ran| ran >= MIN_UPTIME_TO_SKIP_BACKOFF);
     waits && killed && ran_well && !pod.terminating
 }

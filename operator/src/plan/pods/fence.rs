@@ -29,7 +29,7 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
             && check_can_fence(cluster, *ordinal, member).is_ok()
             && let Some(file) = files.get_mut(&name)
         {
-            *file = member_config::with_fence(file);
+            *file = member_config::with_startup_blocked(file);
         }
     }
     files
@@ -47,7 +47,7 @@ pub(in crate::plan) fn preserve_fence(
 ) -> String {
     let id = member_config::member_id(live).unwrap_or_default();
     let stays = member_config::is_fenced(live) && is_fence_requested(desired, ordinal, id);
-    if stays { member_config::with_fence(&updated) } else { updated }
+    if stays { member_config::with_startup_blocked(&updated) } else { updated }
 }
 
 /// Restarts the next member whose configuration file is fenced, moving leadership away first.

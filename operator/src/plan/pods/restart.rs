@@ -35,7 +35,7 @@ pub(super) fn restart_when_template_synced(
     observed: &Observed,
     ordinal: u32,
 ) -> RuleOutcome {
-    let set = template::synced_stateful_set(observed);
+    let set = template::stateful_set_if_synced(observed);
     let seen = set.is_some_and(|set| set.template.as_ref() == Some(&desired.template_hash));
     match observed.pods.get(&ordinal) {
         Some(pod) if seen || template::is_manual_restart(observed, pod) => {
@@ -44,7 +44,7 @@ pub(super) fn restart_when_template_synced(
             RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
         }
         _ => RuleOutcome::Wait(Waiting::Rollout {
-            change: template::version_change(desired, observed),
+            change: template::current_and_desired_versions(desired, observed),
             done: 0,
             total: observed.pods.len(),
             next: desired.identity.member_name(ordinal),

@@ -35,7 +35,7 @@ use crate::{
 
 /// How long the cluster must be unavailable before a running but unready member counts as broken. Chosen to outlast a
 /// leader election, a member restart or an API server outage.
-const BROKEN_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+const UNREADY_DURING_OUTAGE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Restarts a member that is both outdated and broken, without waiting for its turn in the rollout.
 pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
@@ -58,20 +58,20 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
         let pod = observed.pods.get(*ordinal);
         pod.is_some_and(|pod| {
             template::is_outdated(desired, pod)
-                && !is_on_deleted_empty_claim(desired, observed, **ordinal)
+                && !is_pvc_terminating_without_data(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
                 && would_restart_change_pod(desired, observed, pod, now)
         })
     });
     let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
-    restart_with_effective_template(desired, observed, *ordinal, now)
+    restart_broken_pod(desired, observed, *ordinal, now)
 }
 
 /// Whether the member's PVC is terminating and holds none of the member's data.
 ///
 /// Such a member needs to be replaced, so a rollout must skip it. A restart would fail its precondition that the PVC is
 /// not being deleted. It would be planned again in every reconcile, and block the replacement.
-fn is_on_deleted_empty_claim(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+fn is_pvc_terminating_without_data(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
 }
@@ -94,13 +94,13 @@ fn would_restart_change_pod(
 
 /// Restarts a broken member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
 /// template update is coming, so the member restarts with the existing template.
-fn restart_with_effective_template(
+fn restart_broken_pod(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
     now: Timestamp,
 ) -> RuleOutcome {
-    let set = template::synced_stateful_set(observed);
+    let set = template::stateful_set_if_synced(observed);
     let is_kept =
         set.is_some() && effective_spec::keeps_current_pod_template(desired, observed, now);
     let Some(pod) = observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) else {
@@ -111,7 +111,7 @@ fn restart_with_effective_template(
 }
 
 /// Restarts a pod that is both outdated and broken, in a cluster without quorum. Broken means not running, or still
-/// unready after the outage has lasted `BROKEN_MEMBER_TIMEOUT`.
+/// unready after the outage has lasted `UNREADY_DURING_OUTAGE_TIMEOUT`.
 pub(in crate::plan) fn restart_broken_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -122,12 +122,12 @@ pub(in crate::plan) fn restart_broken_without_quorum(
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
         template::is_outdated(desired, pod)
-            && !is_on_deleted_empty_claim(desired, observed, **ordinal)
+            && !is_pvc_terminating_without_data(desired, observed, **ordinal)
             && !is_pod_status_stale(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
             && would_restart_change_pod(desired, observed, pod, now)
     })?;
-    restart_with_effective_template(desired, observed, *ordinal, now).into_action()
+    restart_broken_pod(desired, observed, *ordinal, now).into_action()
 }
 
 /// Restarts the next healthy member that is outdated or has a restart request from the user.
@@ -172,8 +172,8 @@ pub(in crate::plan) fn restart_next_outdated_member(
     let pod = cluster.observed.pods.get(&ordinal);
     let keeps_version = pod.is_some_and(|pod| template::is_manual_restart(cluster.observed, pod));
     let unready = || {
-        let unsaved =
-            upgrade_backup_blocker(cluster.observed).or_else(|| rejected_write_blocker(cluster));
+        let unsaved = upgrade_backup_blocker(cluster.observed)
+            .or_else(|| upgrade_blocker_if_writes_rejected(cluster));
         unsaved.or_else(|| downgrade_blocker(cluster)).filter(|_| !keeps_version)
     };
     if let Some(why) = disruption_blocker(cluster).or_else(unready) {
@@ -195,8 +195,9 @@ pub(in crate::plan) fn restart_next_outdated_member(
 
 /// Returns why a rollout cannot start: the maintenance window is closed, or external members must be removed first.
 fn wait_before_rollout(cluster: &Cluster<'_>, now: Timestamp) -> Option<Waiting> {
-    let what =
-        describe_rollout(template::version_change(cluster.desired, cluster.observed).as_ref());
+    let what = describe_rollout(
+        template::current_and_desired_versions(cluster.desired, cluster.observed).as_ref(),
+    );
     maintenance::wait_for_window(cluster.desired, cluster.observed, now, what)
         .or_else(|| external_members::wait_if_minor_version_differs(cluster))
 }
@@ -220,13 +221,13 @@ fn is_member_rejoining(
 ) -> bool {
     let report = observed.report_by_id(member.id);
     let sees_leader = report.is_some_and(|report| report.leader.is_some());
-    let long = |since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT;
+    let long = |since| now.duration_since(since) >= UNREADY_DURING_OUTAGE_TIMEOUT;
     sees_leader && !pod.withdrawn.is_some_and(long)
 }
 
 fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) -> bool {
     let ready = observed.pods.get(&ordinal).is_some_and(|pod| pod.ready);
-    let is_long = |since| now.duration_since(since) >= BROKEN_MEMBER_TIMEOUT;
+    let is_long = |since| now.duration_since(since) >= UNREADY_DURING_OUTAGE_TIMEOUT;
     !ready && quorum_loss::unavailable_since(&observed.status).is_some_and(is_long)
 }
 
@@ -261,7 +262,7 @@ pub(in crate::plan) fn upgrade_backup_blocker(observed: &Observed) -> Option<Str
 ///
 /// The operator might then be unable to record the new etcd version on the PVCs. An EtcdCluster that later reuses these
 /// PVCs relies on that record for its version check.
-fn rejected_write_blocker(cluster: &Cluster<'_>) -> Option<String> {
+fn upgrade_blocker_if_writes_rejected(cluster: &Cluster<'_>) -> Option<String> {
     let (what, why) = cluster.observed.refused_write.as_ref()?;
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
@@ -282,7 +283,7 @@ pub(in crate::plan) fn disruption_blocker(cluster: &Cluster<'_>) -> Option<Strin
     let leader = observed.leader().and_then(|id| observed.report_by_id(id))?;
     cluster.voters().find_map(|(ordinal, member)| {
         let name = cluster.desired.identity.member_name(ordinal);
-        let whole = cluster.desired.pod_template.has_extra_readiness_checks();
+        let whole = cluster.desired.pod_template.has_sidecars_or_readiness_gates();
         let pod = observed.pods.get(&ordinal);
         let ready = pod.is_some_and(|pod| pod.ready && (pod.is_served || !whole));
         let applied = observed.report_by_id(member.id).map_or(0, |report| report.applied_index);
@@ -303,7 +304,7 @@ fn rollout_wait_reason(
 ) -> Waiting {
     let (desired, total) = (cluster.desired, cluster.voters().count());
     Waiting::Rollout {
-        change: template::version_change(desired, cluster.observed),
+        change: template::current_and_desired_versions(desired, cluster.observed),
         done: total.saturating_sub(outdated_count),
         total,
         next: desired.identity.member_name(next_ordinal),

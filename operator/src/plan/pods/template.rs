@@ -11,22 +11,25 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
 }
 
 pub(in crate::plan) fn differs_from_synced_template(observed: &Observed, pod: &PodView) -> bool {
-    synced_stateful_set(observed).is_some_and(|set| set.template != pod.template)
+    stateful_set_if_synced(observed).is_some_and(|set| set.template != pod.template)
 }
 
 /// The StatefulSet, if its controller has seen its current template.
-pub(super) fn synced_stateful_set(observed: &Observed) -> Option<&StatefulSetView> {
+pub(super) fn stateful_set_if_synced(observed: &Observed) -> Option<&StatefulSetView> {
     observed.stateful_set.as_ref().filter(|set| set.up_to_date && !set.terminating)
 }
 
 /// Whether the user requested a restart of `pod`, and the pod already matches the StatefulSet's template.
 pub(super) fn is_manual_restart(observed: &Observed, pod: &PodView) -> bool {
-    let set = synced_stateful_set(observed);
+    let set = stateful_set_if_synced(observed);
     pod.restart_asked && set.is_some_and(|set| set.template == pod.template)
 }
 
 /// Returns the current and desired etcd versions, if they differ.
-pub(super) fn version_change(desired: &Desired, observed: &Observed) -> Option<(String, String)> {
+pub(super) fn current_and_desired_versions(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<(String, String)> {
     let target = desired.version.to_string();
     let reports = observed.reports.values().flatten();
     let mut differing = reports.filter(|report| report.version != target);

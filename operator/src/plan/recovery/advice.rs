@@ -18,7 +18,7 @@ use crate::{
         membership::{deleted_claim, external_removal},
         restore::request::outage_start,
     },
-    restorable::{DataCopyRevisions, RecoverySource, RestorableRevisions},
+    restorable::{BackupAndVolumeRevisions, RecoverySource, RestorableRevisions},
     validate::Desired,
 };
 
@@ -61,7 +61,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         }
         return advice;
     }
-    if let Some(message) = external_survivor_advice(observed, loss) {
+    if let Some(message) = responding_external_voter_advice(observed, loss) {
         return Advice { message, ..Advice::default() };
     }
     let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
@@ -146,7 +146,7 @@ fn prepend_remove_externals_advice(
 
 /// Returns advice if an external voter is running but the operator cannot log in to check its data. A quorum recovery
 /// while that voter runs could cause a split brain.
-pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
+pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
     let voter =
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
@@ -163,7 +163,7 @@ pub(super) fn failed_voter_login_advice(observed: &Observed) -> Option<Advice> {
 
 /// Returns advice for the user if quorum is lost but an external voter still responds. That voter must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
-fn external_survivor_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
+fn responding_external_voter_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
     let is_our_voter = |report: &&MemberStatusResponse| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
@@ -294,7 +294,8 @@ fn advice_without_survivor(
 ) -> Advice {
     let restore = latest_backup_restore_request(observed, now);
     let any = current_outage_restore_request("BACKUP", observed, now);
-    let revision = backed_up_revision(observed).filter(|_| is_archived_revision_known(observed));
+    let revision =
+        backed_up_revision(observed).filter(|_| is_continuous_backup_revision_known(observed));
     let what = match (&restore, revision) {
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
@@ -349,7 +350,7 @@ fn advice_with_survivor(
     let warning = external_members_warning(identity, observed);
     let recover = format!("{}{warning}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let restorable = RestorableRevisions::from_copies(DataCopyRevisions {
+    let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
@@ -370,7 +371,7 @@ fn advice_with_survivor(
         return prepend_remove_externals_advice(identity, observed, advice);
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
-        _ if !is_archived_revision_known(observed) => {
+        _ if !is_continuous_backup_revision_known(observed) => {
             ". The continuous backup may have more recent data, but its pod does not answer"
                 .to_owned()
         }
@@ -398,7 +399,7 @@ fn backed_up_revision(observed: &Observed) -> Option<i64> {
 }
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.
-fn backup_store_revisions(observed: &Observed) -> DataCopyRevisions {
+fn backup_store_revisions(observed: &Observed) -> BackupAndVolumeRevisions {
     let (status, latest) =
         (&observed.status, observed.backups.as_ref().and_then(|it| it.latest.as_ref()));
     // A backup from before the last recovery may have a higher revision, but lacks every write since.
@@ -406,14 +407,14 @@ fn backup_store_revisions(observed: &Observed) -> DataCopyRevisions {
         |time| status.recoveries == 0 || status.recovered_at.as_ref().is_some_and(|it| it.0 < time);
     let snapshot = latest.filter(|it| it.time.is_some_and(is_current)).and_then(|it| it.revision);
     // The agent reports how far it can restore from the store, so that revision counts like a snapshot.
-    DataCopyRevisions {
+    BackupAndVolumeRevisions {
         snapshots: snapshot.into_iter().chain(observed.logged_revision).collect(),
-        ..DataCopyRevisions::default()
+        ..BackupAndVolumeRevisions::default()
     }
 }
 
 /// Whether the operator knows the newest revision in the continuous backup. Also true if continuous backup is off.
-fn is_archived_revision_known(observed: &Observed) -> bool {
+fn is_continuous_backup_revision_known(observed: &Observed) -> bool {
     observed.logged_revision.is_some()
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }

@@ -89,11 +89,11 @@ pub(super) fn has_survivor_lost_data(
         observed.report_by_id(id).is_none()
             && data_loss::detect_data_loss(observed, ordinal, id, now).is_some()
     };
-    force_new_cluster_member(desired, observed).is_some_and(is_lost)
+    member_with_force_new_cluster(desired, observed).is_some_and(is_lost)
 }
 
 /// Returns the ordinal and ID of the member that is configured with `force-new-cluster` for an unfinished recovery.
-pub(super) fn force_new_cluster_member(
+pub(super) fn member_with_force_new_cluster(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<(u32, u64)> {

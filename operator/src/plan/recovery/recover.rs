@@ -17,10 +17,10 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    advice::{Advice, deleted_claim_advice, failed_voter_login_advice, quorum_loss_advice},
+    advice::{Advice, deleted_claim_advice, external_login_failure_advice, quorum_loss_advice},
     approval::{
-        force_new_cluster_member, has_outage_lasted_min_period, has_survivor_lost_data,
-        is_force_new_cluster_set, is_new_outage, next_recovery_approval_value,
+        has_outage_lasted_min_period, has_survivor_lost_data, is_force_new_cluster_set,
+        is_new_outage, member_with_force_new_cluster, next_recovery_approval_value,
     },
 };
 use crate::{
@@ -50,7 +50,7 @@ const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a quorum recovery gives the restarted surviving member to become leader and publish its member name.
-const MEMBER_NAME_PUBLISH_DELAY: SignedDuration = SignedDuration::from_secs(5);
+const SURVIVOR_STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 /// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
 pub(in crate::plan) fn plan(
@@ -65,7 +65,7 @@ pub(in crate::plan) fn plan(
     }
     let loss = QuorumLoss::from_observed(desired, observed, now);
     let led = loss.led >= quorum_size(loss.voters);
-    let elsewhere = advice_if_externals_may_be_running(desired, observed);
+    let elsewhere = running_external_members_advice(desired, observed);
     let may_act = !led
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
@@ -79,7 +79,7 @@ pub(in crate::plan) fn plan(
         let earlier = pod.map(|pod| pod.uid.as_str());
         return plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     }
-    let config = config_without_quorum(desired, observed);
+    let config = config_files_during_outage(desired, observed);
     let from_files =
         config.keys().filter_map(|file| member_config::ordinal_of_file(&desired.identity, file));
     let pods = from_files.max().map_or(0, |highest| highest + 1);
@@ -112,9 +112,9 @@ pub(in crate::plan) fn plan(
 }
 
 /// Returns advice if unresponsive external members may still be running, which makes a quorum recovery unsafe.
-fn advice_if_externals_may_be_running(desired: &Desired, observed: &Observed) -> Option<Advice> {
+fn running_external_members_advice(desired: &Desired, observed: &Observed) -> Option<Advice> {
     let partition = external_members::partition_advice(&desired.identity, observed);
-    partition.or_else(|| failed_voter_login_advice(observed))
+    partition.or_else(|| external_login_failure_advice(observed))
 }
 
 /// Plans the next step of the quorum recovery in progress, or returns `None` if there is none.
@@ -122,7 +122,7 @@ fn advice_if_externals_may_be_running(desired: &Desired, observed: &Observed) ->
 /// The recovery is abandoned if the surviving member loses its data. The plan then only waits until the status marks
 /// the user's approval as expired.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
-    let (ordinal, id) = force_new_cluster_member(desired, observed)?;
+    let (ordinal, id) = member_with_force_new_cluster(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
         // The status uses up the approval first. It was for this survivor, and must not start a recovery from another.
         let is_unspent = desired.recovery_token == next_recovery_approval_value(&observed.status);
@@ -207,14 +207,14 @@ fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Acti
 /// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
 /// that counter uses up the user's approval, so that the approval cannot start a second recovery.
 pub(in crate::plan) fn wait_until_recovery_is_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ordinal, _, recovery) = recovery_survivor(cluster)?;
+    let (ordinal, _, recovery) = survivor_ordinal_id_and_recovery(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     let member = cluster.desired.identity.member_name(ordinal);
     (!counted).then_some(Waiting::Recovering { member, trouble: None })
 }
 
 /// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
-fn recovery_survivor(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+fn survivor_ordinal_id_and_recovery(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
         Some((*ordinal, member.id, recovery))
@@ -223,7 +223,9 @@ fn recovery_survivor(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
 
 /// Ends a recovery by restarting the survivor without `force-new-cluster`.
 pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
-    let Some((ordinal, id, _)) = recovery_survivor(cluster) else { return RuleOutcome::Settled };
+    let Some((ordinal, id, _)) = survivor_ordinal_id_and_recovery(cluster) else {
+        return RuleOutcome::Settled;
+    };
     let member = cluster.desired.identity.member_name(ordinal);
     if would_pod_deletion_lose_data(cluster.desired, cluster.observed, ordinal) {
         // A restart would delete the only copy of the data. Once its file has lost the flag, the member is replaced instead.
@@ -243,7 +245,8 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     }
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);
     let started = pod.and_then(|pod| pod.started);
-    let is_named = started.is_some_and(|it| now.duration_since(it) >= MEMBER_NAME_PUBLISH_DELAY);
+    let is_named =
+        started.is_some_and(|it| now.duration_since(it) >= SURVIVOR_STARTUP_GRACE_PERIOD);
     let restart = restart_pod_action(cluster.observed, ordinal, RestartReason::RecoveryOver);
     if let Some(action) = restart.filter(|_| is_named) {
         return RuleOutcome::Act(action);
@@ -259,7 +262,7 @@ pub(in crate::plan) fn refresh_survivor_config(
     observed: &Observed,
 ) -> Option<Task> {
     let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
-    let (ordinal, ..) = recovery_survivor(&cluster)?;
+    let (ordinal, ..) = survivor_ordinal_id_and_recovery(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
     let is_pinned = would_pod_deletion_lose_data(desired, observed, ordinal);
     let (pod, uid) = (desired.identity.member_name(ordinal), pod.uid.clone());
@@ -330,7 +333,7 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
 ///
 /// - A valid file loses its bootstrap flags and gets the desired settings.
 /// - A file that is missing, is invalid or sets `force-new-cluster` is rebuilt from the status.
-fn config_without_quorum(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
+fn config_files_during_outage(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();
     files.retain(|name, file| {
         let ours = member_config::ordinal_of_file(&desired.identity, name).is_some();

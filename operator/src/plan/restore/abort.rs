@@ -15,7 +15,7 @@ use crate::{
 /// The status message while a restore is being aborted.
 ///
 /// Do not reword it. Older CRDs have no `status.restore`, so the operator detects the abort by this text (see
-/// `legacy_messages::reports_restore_reverting`).
+/// `legacy_messages::is_restore_being_reverted`).
 const REVERTING_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 
@@ -64,6 +64,6 @@ fn is_abort_requested(observed: &Observed) -> bool {
 fn is_abort_recorded(observed: &Observed) -> bool {
     match &observed.status.restore {
         Some(restore) => restore.phase == RestorePhase::Reverting,
-        None => legacy_messages::reports_restore_reverting(&observed.status),
+        None => legacy_messages::is_restore_being_reverted(&observed.status),
     }
 }

@@ -79,7 +79,7 @@ pub(in crate::plan) fn plan(
     }
     if let Some(problem) = describe_blocking_pod(desired, observed) {
         let since = quorum_loss::unavailable_since(&observed.status);
-        let lasts = since.is_some_and(|since| now.duration_since(since) >= STOP_TIMEOUT);
+        let lasts = since.is_some_and(|since| now.duration_since(since) >= POD_STOP_TIMEOUT);
         let blocked = restore::restore_in_progress_plan(None, Some(problem), lasts);
         return Some(with_abort_hint(blocked));
     }
@@ -95,7 +95,7 @@ pub(in crate::plan) fn plan(
     let pod = observed.restore.as_ref()?.pod.as_ref();
     Some(with_abort_hint(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, now),
-        (Some(pod), false) => restore::track_restore_pod(pod, observed, now),
+        (Some(pod), false) => restore::plan_from_restore_pod_state(pod, observed, now),
         (None, true) => start_restored_member(desired, observed, now),
         (None, false) => restore::plan_next_attempt(Some(restore::RestoreStep::Fetch), observed),
     }))
@@ -121,13 +121,16 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
 ///
 /// Stopping a pod whose PVC is being deleted would destroy its data. The cache may not show the deletion yet, so
 /// [`Precondition::MayStop`] asks the API server.
-pub(crate) fn restore_precondition(plan: &Plan, observed: &Observed) -> Option<Precondition> {
+pub(crate) fn stop_for_restore_precondition(
+    plan: &Plan,
+    observed: &Observed,
+) -> Option<Precondition> {
     let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
     (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
 }
 
 /// Pods that take longer than this to stop are reported as a fault.
-const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const POD_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 const FIX_SPEC_HINT: &str = ". If you fix the spec, the pod will be recreated";
 
@@ -193,7 +196,7 @@ fn restore_blocked_reason(
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
-    if serves && let Some(member) = deleted_claim::member_on_deleted_claim(desired, observed) {
+    if serves && let Some(member) = deleted_claim::member_name_with_deleted_pvc(desired, observed) {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
              operator must replace that member before the restore can start"
@@ -204,7 +207,7 @@ fn restore_blocked_reason(
              Remove those members first";
         return Some(why.to_owned());
     }
-    restore::check_backup_fits(desired, observed, source).or_else(refused)
+    restore::backup_too_large_message(desired, observed, source).or_else(refused)
 }
 
 const STOP_WRITES_HINT: &str =
@@ -232,7 +235,8 @@ pub(in crate::plan) fn pending_restore_wait_reason(
         PreRestoreBackup::Awaited { name, message, failed } => {
             let state = if *failed { "has failed" } else { "must complete first" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
-            let reason = reason.or(message.as_deref().map(legacy_messages::backup_wait_reason));
+            let reason =
+                reason.or(message.as_deref().map(legacy_messages::infer_backup_wait_reason));
             if let (Some(RestoreSourceUnusable), Some(why)) = (reason, message) {
                 return Some(Waiting::RestorePending { why: why.clone(), fault: true });
             }

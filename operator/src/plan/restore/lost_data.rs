@@ -37,7 +37,7 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     if has_retry_request(observed, pod) {
         return None;
     }
-    let request = retry_request_time(observed, pod)
+    let request = timestamp_for_retry_request(observed, pod)
         .map(|time| outage_restore_request(&source.backup, observed, time));
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
     let advice = command.map(|command| format!(". To restore again: {command}"));
@@ -104,12 +104,12 @@ fn detect_lost_restored_data<'a>(
 
 fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     let requested = observed.restore_request.as_ref().and_then(|it| it.outage);
-    requested.is_some() && requested == retry_request_time(observed, pod)
+    requested.is_some() && requested == timestamp_for_retry_request(observed, pod)
 }
 
 /// Returns the timestamp that the user must put in a request to retry the restore. This is normally the pod's creation
 /// time.
-fn retry_request_time(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
+fn timestamp_for_retry_request(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     // Clock skew can put the creation time before the outage. The request would then seem to belong to an earlier
     // outage.
     Some(pod?.created?).max(outage_start(observed))

@@ -58,12 +58,12 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     if let Some(record) = record_restored_cluster(desired, observed) {
         return record;
     }
-    if let Some(earlier) = bootstrap::wait_for_leftover_pvc_decision(desired, observed) {
+    if let Some(earlier) = bootstrap::leftover_pvcs_wait_reason(desired, observed) {
         return Plan::wait(earlier);
     }
     let Some(view) = view else { return Plan::default() };
     let refused = match &view.source {
-        Ok(source) => check_backup_fits(desired, observed, source),
+        Ok(source) => backup_too_large_message(desired, observed, source),
         Err(why) => Some(why.clone()),
     };
     if refused.is_some() {
@@ -76,7 +76,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed, now: Timestamp) -> Pl
     }
     match pod {
         None => plan_next_attempt(Some(RestoreStep::Fetch), observed),
-        Some(pod) => track_restore_pod(pod, observed, now),
+        Some(pod) => plan_from_restore_pod_state(pod, observed, now),
     }
 }
 
@@ -111,7 +111,7 @@ pub(super) fn plan_next_attempt(step: Option<RestoreStep>, observed: &Observed) 
 }
 
 /// Returns an error message if the backup exceeds the database quota or does not fit on the first member's volume.
-pub(super) fn check_backup_fits(
+pub(super) fn backup_too_large_message(
     desired: &Desired,
     observed: &Observed,
     source: &RestoreSource,
@@ -147,7 +147,11 @@ pub(super) fn check_backup_fits(
     })
 }
 
-pub(super) fn track_restore_pod(pod: &AgentPod, observed: &Observed, now: Timestamp) -> Plan {
+pub(super) fn plan_from_restore_pod_state(
+    pod: &AgentPod,
+    observed: &Observed,
+    now: Timestamp,
+) -> Plan {
     if pod.terminating {
         return report_stuck_termination(pod, now)
             .unwrap_or_else(|| plan_next_attempt(None, observed));
@@ -225,7 +229,10 @@ pub(super) fn delete_restore_pod(pod: &AgentPod, now: Timestamp) -> Plan {
 }
 
 /// Returns the cluster ID and member ID for the restored data on the first member's volume.
-pub(super) fn restored_ids(desired: &Desired, observed: &Observed) -> Option<(u64, u64)> {
+pub(super) fn restored_cluster_and_member_ids(
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<(u64, u64)> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating)?;
     let (backup, replaces) = (claim.restored.as_ref()?, claim.replaces.as_ref());
     Some(desired.identity.restored_cluster_and_member_id(backup, replaces))
@@ -233,7 +240,7 @@ pub(super) fn restored_ids(desired: &Desired, observed: &Observed) -> Option<(u6
 
 pub(super) fn start_first_member(desired: &Desired, observed: &Observed) -> Plan {
     let first = desired.identity.bootstrap_member_id(0);
-    let id = restored_ids(desired, observed).map_or(first, |(_, member)| member);
+    let id = restored_cluster_and_member_ids(desired, observed).map_or(first, |(_, member)| member);
     let answering = observed.reports.values().filter(|it| it.is_ok()).count();
     let trouble = first_pod_problem(desired, observed);
     Plan {

@@ -44,7 +44,7 @@ pub(crate) fn rejection_message(
     let request = observed.restore_request.as_ref()?;
     let value = &request.value;
     if observed.status.restore.is_none()
-        && let Some(message) = rejection_in_conditions(observed, value)
+        && let Some(message) = find_rejection_in_conditions(observed, value)
     {
         return Some(message);
     }
@@ -73,7 +73,7 @@ pub(crate) fn rejection_message(
 
 /// Finds the rejection of the restore request `annotation_value` in the status conditions. This is a fallback for an
 /// older CRD without `status.restore`, and works only until another problem replaces that condition.
-fn rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
+fn find_rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);
     rejections

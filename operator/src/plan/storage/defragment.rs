@@ -27,9 +27,9 @@ const MIN_RECLAIMABLE_PERCENT: i64 = 45;
 /// The percentage of the quota from which a database counts as nearly full. Such a database is defragmented even if
 /// that frees less space than usually required, because etcd counts free pages against the quota.
 const NEAR_QUOTA_PERCENT: i64 = 80;
-const NEAR_QUOTA_RECLAIMABLE_PERCENT: i64 = 10;
+const MIN_RECLAIMABLE_PERCENT_NEAR_QUOTA: i64 = 10;
 /// The `NOSPACE` alarm is disarmed once every database is below this percentage of the quota.
-const DISARM_QUOTA_PERCENT: i64 = 95;
+const NOSPACE_DISARM_QUOTA_PERCENT: i64 = 95;
 
 /// Disarms a stale `NOSPACE` alarm, or defragments the next member.
 pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
@@ -45,7 +45,7 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
         // The pending rollout may change the quota.
         return RuleOutcome::Settled;
     }
-    if let Some(id) = stale_nospace_alarm(cluster) {
+    if let Some(id) = member_with_stale_nospace_alarm(cluster) {
         return RuleOutcome::Act(Action::DisarmSpaceAlarm { id });
     }
     if desired.defragmentation == Defragmentation::Disabled || cluster.is_resizing() {
@@ -109,7 +109,7 @@ fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusR
     let (free, share) = (size - in_use, |percent: i64| size / 100 * percent);
     let is_near = is_near_quota(size, quota);
     let is_worth_it = free >= MIN_RECLAIMABLE_BYTES && free >= share(MIN_RECLAIMABLE_PERCENT)
-        || is_near && free >= share(NEAR_QUOTA_RECLAIMABLE_PERCENT);
+        || is_near && free >= share(MIN_RECLAIMABLE_PERCENT_NEAR_QUOTA);
     let version = report.version.parse::<EtcdVersion>();
     is_worth_it
         && version.is_ok_and(EtcdVersion::is_defragmentation_safe)
@@ -129,13 +129,13 @@ fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i6
 
 /// Finds a `NOSPACE` alarm that is still raised although every database now fits the quota, and returns the alarm's
 /// member ID. Returns `None` while any member is unreachable, because that member's database may be full.
-fn stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
+fn member_with_stale_nospace_alarm(cluster: &Cluster<'_>) -> Option<u64> {
     let (observed, quota) = (cluster.observed, cluster.desired.options.effective_quota_bytes());
     let mut reports = observed.reports.values().flatten();
     let id = reports.find_map(|report| report.members_with_space_alarm().next())?;
     let fits = |member: &Member| {
         let report = observed.report_by_id(member.id);
-        report.is_some_and(|report| report.db_size < quota / 100 * DISARM_QUOTA_PERCENT)
+        report.is_some_and(|report| report.db_size < quota / 100 * NOSPACE_DISARM_QUOTA_PERCENT)
     };
     cluster.members.values().all(|it| fits(it)).then_some(id)
 }

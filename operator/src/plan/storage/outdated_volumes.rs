@@ -3,17 +3,17 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::{
-    api::extra_wal_bytes,
+    api::wal_bytes_above_default,
     cluster::defaults::database_capacity_bytes,
     k8s::quantity,
     observe::{ClaimView, Observed},
-    resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, REPLACEABLE_ANNOTATION},
+    resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     validate::Desired,
 };
 
-/// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See [`REPLACEABLE_ANNOTATION`].
+/// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See [`PVC_REPLACEMENT_ALLOWED_ANNOTATION`].
 fn is_replacement_allowed(desired: &Desired) -> bool {
-    desired.claims.annotations.contains_key(REPLACEABLE_ANNOTATION)
+    desired.claims.annotations.contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
 }
 
 /// Whether `claim` must be replaced to match the spec.
@@ -23,10 +23,12 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool
 
 /// Whether `claim` must be replaced with a PVC of another StorageClass.
 pub(in crate::plan) fn needs_storage_class_change(desired: &Desired, claim: &ClaimView) -> bool {
-    claim.class.is_some() && desired.storage_class.is_some() && has_other_class(desired, claim)
+    claim.class.is_some()
+        && desired.storage_class.is_some()
+        && has_outdated_storage_class(desired, claim)
 }
 
-fn has_other_class(desired: &Desired, claim: &ClaimView) -> bool {
+fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
     let wanted = desired.storage_class.as_deref().unwrap_or_default();
     is_replacement_allowed(desired)
         && claim.class != desired.storage_class
@@ -37,13 +39,13 @@ fn has_other_class(desired: &Desired, claim: &ClaimView) -> bool {
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
     let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
     let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
-    may_replace_for_size(desired, claim)
+    can_replace_to_shrink(desired, claim)
         && largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
         && claim.requested.as_ref().is_some_and(exceeds_spec)
         && claim.capacity.as_ref().is_none_or(exceeds_spec)
 }
 
-fn may_replace_for_size(desired: &Desired, claim: &ClaimView) -> bool {
+fn can_replace_to_shrink(desired: &Desired, claim: &ClaimView) -> bool {
     is_replacement_allowed(desired)
         && originally_requested_class_and_size(claim)
             .is_none_or(|(_, size)| size != desired.storage_size.0)
@@ -71,7 +73,7 @@ pub(in crate::plan) fn database_size_if_too_large(
     let volume = quantity::to_whole_units(&desired.storage_size)?;
     let options = &desired.options;
     // etcd needs room for a second copy when it defragments or receives a snapshot.
-    let quota = database_capacity_bytes(volume - extra_wal_bytes(&options.flags)) / 2;
+    let quota = database_capacity_bytes(volume - wal_bytes_above_default(&options.flags)) / 2;
     let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT_FOR_SHRINK;
     (!fits && has_oversized_claim(desired, observed)).then_some(largest)
 }
@@ -89,8 +91,8 @@ fn claim_template(observed: &Observed) -> Option<&ClaimView> {
 /// Whether the StatefulSet's volume claim template would create PVCs other than those that the spec asks for.
 pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &Observed) -> bool {
     claim_template(observed).is_some_and(|template| {
-        let size = template.requested.as_ref().filter(|_| may_replace_for_size(desired, template));
-        desired.storage_class.is_some() && has_other_class(desired, template)
+        let size = template.requested.as_ref().filter(|_| can_replace_to_shrink(desired, template));
+        desired.storage_class.is_some() && has_outdated_storage_class(desired, template)
             || size.is_some_and(|size| quantity::is_less(size, &desired.storage_size))
             || is_oversized(desired, template) && can_shrink(desired, observed)
     })
@@ -105,7 +107,7 @@ pub(in crate::plan) fn is_storage_class_change_reverted(
     claim_template(observed).is_some_and(|template| {
         let bound = || observed.claims.values().filter(|it| it.bound);
         template.class.is_some()
-            && has_other_class(desired, template)
+            && has_outdated_storage_class(desired, template)
             && bound().next().is_some()
             && bound().all(|it| it.class != template.class)
     })
@@ -122,6 +124,6 @@ pub(in crate::plan) fn is_unbound_with_old_class(
     let classes = class_of(claim).zip(claim_template(observed).and_then(class_of));
     !claim.has_volume()
         && !claim.terminating
-        && has_other_class(desired, claim)
+        && has_outdated_storage_class(desired, claim)
         && classes.is_some_and(|(old, new)| old != new)
 }

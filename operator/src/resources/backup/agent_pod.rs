@@ -20,7 +20,7 @@ use super::{
 use crate::{
     agent::protocol::{COPIED_DATA_DIR, LATEST_BACKUP, SNAPSHOT_FILE, STAGING_DIR, STORE_MOUNT},
     api::{
-        EtcdBackup, PodTemplate, STORE_CA_FILE_ENV_VAR, STORE_CA_KEY, Store,
+        EtcdBackup, PodTemplate, STORE_CA_BUNDLE_SECRET_ENTRY, STORE_CA_FILE_ENV_VAR, Store,
         restore_target::RESTORE_TARGET_PREFIX,
     },
     cluster::{
@@ -48,7 +48,7 @@ pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
 /// The label on a backup pod that names the EtcdCluster being backed up. It is needed because a backup pod may lack
 /// `app.kubernetes.io/instance`, to avoid matching the members' anti-affinity.
-pub(crate) const CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
+pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
 /// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
@@ -56,7 +56,7 @@ pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 /// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
     let labels = pod.metadata.labels.as_ref()?;
-    labels.get(CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
+    labels.get(BACKUP_SOURCE_CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
 }
 
 /// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
@@ -121,7 +121,7 @@ pub fn backup_pod(backup: &EtcdBackup, attempt: u32, inputs: &BackupPodInputs<'_
     for variable in tls.chain(literal_env_vars(inputs.variables)) {
         push_to_array(&mut container["env"], variable);
     }
-    let own_labels = [(BACKUP_LABEL, name), (CLUSTER_LABEL, cluster.name.as_str())];
+    let own_labels = [(BACKUP_LABEL, name), (BACKUP_SOURCE_CLUSTER_LABEL, cluster.name.as_str())];
     let labels = agent_labels("etcd-backup", &cluster.name, own_labels);
     let labels = template::labels_distinct_from_members(inputs.template, labels, &cluster.labels());
     let mut pod = json!({
@@ -389,7 +389,8 @@ pub(super) fn base_pod_spec(member_template: &PodTemplate, store: &Store) -> Val
         push_to_array(&mut spec["volumes"], volume);
     }
     if let Some((secret, _)) = store.credentials() {
-        let file = json!([{"key": STORE_CA_KEY, "path": STORE_CA_KEY}]);
+        let file =
+            json!([{"key": STORE_CA_BUNDLE_SECRET_ENTRY, "path": STORE_CA_BUNDLE_SECRET_ENTRY}]);
         let secret = json!({"secretName": secret, "optional": true, "items": file});
         push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
     }
@@ -451,7 +452,7 @@ fn credential_env_vars(store: &Store) -> Vec<Value> {
         let source = json!({"name": secret, "key": it.key, "optional": it.optional});
         json!({"name": it.variable, "valueFrom": {"secretKeyRef": source}})
     };
-    let ca_file = format!("{STORE_CA_MOUNT_PATH}/{STORE_CA_KEY}");
+    let ca_file = format!("{STORE_CA_MOUNT_PATH}/{STORE_CA_BUNDLE_SECRET_ENTRY}");
     let ca_file = json!({"name": STORE_CA_FILE_ENV_VAR, "value": ca_file});
     let ca_file = (!keys.is_empty()).then_some(ca_file);
     keys.iter().map(variable).chain(ca_file).collect()

@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 use super::{
     agent_keys::encryption_recipient_args,
     agent_pod::{
-        CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec, literal_env_vars, to_strings,
+        BACKUP_SOURCE_CLUSTER_LABEL, agent_container, agent_labels, base_pod_spec,
+        literal_env_vars, to_strings,
     },
     agent_template as template,
     workload_identity::with_workload_identity,
@@ -77,7 +78,7 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
     remove_staging_volume_entry(&mut container["volumeMounts"]);
     remove_staging_volume_entry(&mut spec["volumes"]);
     spec["containers"] = json!([container]);
-    let labels = choose_labels_and_readiness(desired, &mut spec);
+    let labels = choose_labels_and_readiness_gate(desired, &mut spec);
     let annotations = template::inherited_annotations(&desired.pod_template);
     let annotations = annotations.map(|(key, value)| (key.as_str(), value.as_str()));
     let annotations: BTreeMap<_, _> =
@@ -108,10 +109,13 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
 ///
 /// The gate keeps the pod permanently unready, so that no Service sends clients to it. But an unready pod triggers the
 /// `KubePodNotReady` alert, so the gate is used only where needed.
-fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<String, String> {
+fn choose_labels_and_readiness_gate(
+    desired: &Desired,
+    spec: &mut Value,
+) -> BTreeMap<String, String> {
     let (pod, own) = (&desired.pod_template, archiver_labels(&desired.identity));
     let member = desired.identity.labels();
-    let apart = template::labels_for_ready_pod(pod, own.clone(), &member);
+    let apart = template::labels_avoiding_member_services(pod, own.clone(), &member);
     if let Some(fields) = spec.as_object_mut().filter(|_| apart.is_some()) {
         fields.remove("readinessGates");
     }
@@ -119,7 +123,7 @@ fn choose_labels_and_readiness(desired: &Desired, spec: &mut Value) -> BTreeMap<
 }
 
 fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
-    agent_labels("etcd-follow", &identity.name, [(CLUSTER_LABEL, &identity.name)])
+    agent_labels("etcd-follow", &identity.name, [(BACKUP_SOURCE_CLUSTER_LABEL, &identity.name)])
 }
 
 /// Returns the log archiver `pod` with the user's pod labels added, in case an admission policy requires them. A

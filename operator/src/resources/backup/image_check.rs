@@ -11,7 +11,7 @@ use crate::resources::pod::restricted_security_context;
 pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
 
 /// Adds an init container that runs `etcdutl version` from `image` to a backup pod.
-pub(crate) fn add_image_check(pod: &mut Value, image: &str) {
+pub(crate) fn add_etcdutl_check_container(pod: &mut Value, image: &str) {
     let spec = &mut pod["spec"];
     let resources = spec["containers"][0]["resources"].clone();
     spec["initContainers"] = json!([{

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use crate::tls::{
-    CertKeyPair, ClusterCas, ExternalCertificate, JoinedCas, RotatingCa, TlsError,
+    CertKeyPair, ClusterCas, ExternalCertificate, JoinedClusterCas, RotatingCa, TlsError,
     authority::CertificateSubject,
     join::{extend_without_duplicates, with_intermediate_ca},
 };
@@ -18,7 +18,7 @@ pub struct DesiredCertificates<'a> {
     pub own: Option<&'a ExternalCertificate>,
     /// The CAs taken over from an existing etcd cluster that this cluster joined. Members trust them in addition to
     /// `signers`.
-    pub joined: Option<&'a JoinedCas>,
+    pub joined: Option<&'a JoinedClusterCas>,
     /// DNS names and IP addresses that clients use to reach members.
     pub names: &'a [String],
     /// DNS names that members use to reach each other.
@@ -66,19 +66,19 @@ impl DesiredCertificates<'_> {
         &self,
         subject: &CertificateSubject<'_>,
     ) -> Result<CertKeyPair, TlsError> {
-        match self.joined_peer_signer() {
+        match self.joined_cluster_peer_ca() {
             Some(signer) => Ok(with_intermediate_ca(signer.issue(subject, self.now)?, signer)),
             None => self.signers.peers.issue(subject, self.now),
         }
     }
 
-    fn joined_peer_signer(&self) -> Option<&CertKeyPair> {
+    fn joined_cluster_peer_ca(&self) -> Option<&CertKeyPair> {
         self.joined?.peer_signer.as_ref()
     }
 
     /// Returns the CA that signs peer certificates.
     pub(super) fn peer_signer(&self) -> &CertKeyPair {
-        self.joined_peer_signer().unwrap_or(&self.signers.peers.current)
+        self.joined_cluster_peer_ca().unwrap_or(&self.signers.peers.current)
     }
 
     /// Returns the CAs that members must trust to verify peer certificates.

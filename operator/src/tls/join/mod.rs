@@ -35,7 +35,7 @@ impl fmt::Debug for PasswordLogin {
 /// The CAs of the existing etcd cluster named in `spec.bootstrap.join`. This cluster's members use these CAs in
 /// addition to their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinedCas {
+pub struct JoinedClusterCas {
     /// The CAs of the joined cluster's client certificates.
     pub clients: Vec<String>,
     /// The CAs of the external members' peer certificates.
@@ -51,7 +51,7 @@ pub(crate) struct JoinCredentials {
     pub(crate) server_cas: Vec<String>,
     pub(crate) client: Option<CertKeyPair>,
     pub(crate) login: Option<PasswordLogin>,
-    pub(crate) cas: JoinedCas,
+    pub(crate) cas: JoinedClusterCas,
     /// The peer CAs of the joined cluster's original members, once those members have been removed. The remaining
     /// members trust these CAs until the CA rotation has finished.
     pub(crate) former_peer_cas: Vec<String>,
@@ -127,7 +127,7 @@ impl JoinCredentials {
         let line = |key| text(key).map(|it| it.trim_end_matches(['\r', '\n']).to_owned());
         let login = line("username").zip(line("password"));
         let login = login.map(|(username, password)| PasswordLogin { username, password });
-        let cas = JoinedCas { clients, peers, peer_signer };
+        let cas = JoinedClusterCas { clients, peers, peer_signer };
         let parsed = Self { server_cas, client, login, cas, former_peer_cas: Vec::new() };
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
@@ -135,10 +135,13 @@ impl JoinCredentials {
     /// Returns a copy without private keys or passwords, for use once the joined cluster's original members have left.
     ///
     /// The copy keeps the client CAs. It keeps a peer CA only if members still trust that CA (`trusted_peers`).
-    pub(crate) fn without_secrets(&self, trusted_peers: &[String]) -> Self {
+    pub(crate) fn without_keys_and_password(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
-            cas: JoinedCas { clients: self.cas.clients.clone(), ..JoinedCas::default() },
+            cas: JoinedClusterCas {
+                clients: self.cas.clients.clone(),
+                ..JoinedClusterCas::default()
+            },
             former_peer_cas: former.filter(|it| trusted_peers.contains(it)).cloned().collect(),
             ..Self::default()
         }
@@ -147,7 +150,7 @@ impl JoinCredentials {
     /// Merges the credentials from an edited join Secret into a copy of these credentials.
     ///
     /// Existing client and peer CAs are always kept, because members or clients may depend on them.
-    pub(crate) fn updated_from(&self, edited: Self) -> Self {
+    pub(crate) fn merged_with_edited_secret(&self, edited: Self) -> Self {
         let mut cas = self.cas.clone();
         // There are no peer CAs without peer TLS, or after the external members have left. Add no CAs in those cases.
         if !cas.peers.is_empty() {
@@ -163,7 +166,7 @@ impl JoinCredentials {
     }
 
     /// Whether this cluster's members, using the certificates in `active`, trust the joined cluster's peer CAs.
-    pub(crate) fn are_peers_trusted_by(&self, active: &ActiveCertificates) -> bool {
+    pub(crate) fn is_any_peer_ca_trusted(&self, active: &ActiveCertificates) -> bool {
         self.cas
             .peers
             .iter()
@@ -178,7 +181,10 @@ impl JoinCredentials {
     }
 
     /// Builds the TLS clients and credentials for connecting to the joined cluster's original members.
-    pub(crate) fn access(&self, active: &ActiveCertificates) -> Result<ExternalAccess, TlsError> {
+    pub(crate) fn build_external_member_access(
+        &self,
+        active: &ActiveCertificates,
+    ) -> Result<ExternalMemberAccess, TlsError> {
         let tls = (!self.server_cas.is_empty())
             .then(|| TlsClient::for_external_members(&self.server_cas, self.client.as_ref()));
         let peer_tls = (!self.cas.peers.is_empty()).then(|| {
@@ -187,7 +193,7 @@ impl JoinCredentials {
         let login = self.login.iter().flat_map(|it| [&it.username, &it.password]);
         let parts = self.server_cas.iter().chain(self.client.iter().map(|it| &it.certificate));
         let parts: Vec<&str> = parts.chain(login).map(String::as_str).collect();
-        Ok(ExternalAccess {
+        Ok(ExternalMemberAccess {
             tls: tls.transpose()?,
             peer_tls: peer_tls.transpose()?,
             login: self.login.clone(),
@@ -244,7 +250,7 @@ pub(super) fn with_intermediate_ca(mut leaf: CertKeyPair, signer: &CertKeyPair) 
 
 /// The TLS clients and credentials with which the operator connects to the external members of a joined cluster.
 #[derive(Clone, Default)]
-pub struct ExternalAccess {
+pub struct ExternalMemberAccess {
     /// The TLS client for the client URLs of the members that the operator does not manage.
     pub(crate) tls: Option<TlsClient>,
     /// The TLS client for the peer URLs of the members that the operator does not manage. It uses the same peer
@@ -262,9 +268,11 @@ pub struct ExternalAccess {
     pub(crate) may_reject_restarted_members: bool,
 }
 
-impl fmt::Debug for ExternalAccess {
+impl fmt::Debug for ExternalMemberAccess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ExternalAccess").field("problem", &self.problem).finish_non_exhaustive()
+        f.debug_struct("ExternalMemberAccess")
+            .field("problem", &self.problem)
+            .finish_non_exhaustive()
     }
 }
 

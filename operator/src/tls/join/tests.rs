@@ -96,22 +96,23 @@ fn the_old_peer_ca_is_rotated_out_once_its_members_have_left() {
     assert!(first.peer.is_signed_by(&old) && first.peer_client.is_signed_by(&old));
     assert_eq!(step(&first, &joined.cas, 60), first);
 
-    let left = joined.without_secrets(&first.peers_accepted);
+    let left = joined.without_keys_and_password(&first.peers_accepted);
     assert_eq!((&left.client, &left.login, &left.cas.peer_signer), (&None, &None, &None));
     let reissued = step(&first, &left.cas, 60);
     assert!(reissued.peer.is_signed_by(&signers.peers.current.certificate));
     assert_eq!(reissued.ca_bundle_hash(), first.ca_bundle_hash(), "no restart yet");
-    assert!(left.are_peers_trusted_by(&reissued));
+    assert!(left.is_any_peer_ca_trusted(&reissued));
     let rotated = step(&reissued, &left.cas, 70);
-    assert!(!left.are_peers_trusted_by(&rotated) && rotated.accepted.contains(&old));
-    let none = JoinedCas::default();
+    assert!(!left.is_any_peer_ca_trusted(&rotated) && rotated.accepted.contains(&old));
+    let none = JoinedClusterCas::default();
     assert!(!step(&rotated, &none, 80).accepted.contains(&old));
 }
 
 #[test]
 fn a_forgotten_secret_does_not_bring_back_the_old_peer_ca() {
     let joined = kubeadm_credentials("");
-    let moving_out = joined.without_secrets(&[]).updated_from(joined.clone());
+    let moving_out =
+        joined.without_keys_and_password(&[]).merged_with_edited_secret(joined.clone());
     assert_eq!((moving_out.cas.peers.len(), moving_out.cas.peer_signer), (0, None));
     assert_eq!(moving_out.login, joined.login);
 }
@@ -144,8 +145,9 @@ fn edits_of_the_secret_do_not_accumulate_cas_without_limit() {
     let many: Vec<String> = (0..MAX_BUNDLE_CERTIFICATES).map(|it| format!("CA {it}")).collect();
     let last = many.last().cloned().expect("a CA");
     let peer_signer = Some(CertKeyPair { certificate: last, key: String::new() });
-    let cas = JoinedCas { clients: many.clone(), peers: many, peer_signer };
-    let updated = joined.updated_from(JoinCredentials { cas, ..JoinCredentials::default() }).cas;
+    let cas = JoinedClusterCas { clients: many.clone(), peers: many, peer_signer };
+    let updated =
+        joined.merged_with_edited_secret(JoinCredentials { cas, ..JoinCredentials::default() }).cas;
     assert_eq!(updated.clients.len(), MAX_BUNDLE_CERTIFICATES);
     assert_eq!(updated.peers.len(), MAX_BUNDLE_CERTIFICATES);
     assert_eq!(updated.peers[0], joined.cas.peers[0]);

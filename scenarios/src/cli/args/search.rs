@@ -246,7 +246,7 @@ pub struct SweepArgs {
 
 /// Options of `scenarios planted`.
 #[derive(Debug, Args)]
-pub struct PlantedArgs {
+pub struct PlantedBugsArgs {
     /// The names of the deliberately injected bugs to search for. With no arguments at all, the command lists the bugs.
     pub names: Vec<String>,
     /// Inject each deliberate bug in turn, and check that a scenario detects it.

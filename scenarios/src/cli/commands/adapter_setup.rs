@@ -11,20 +11,20 @@ use crate::{
     report::{
         card::{
             fair::relax_scenario,
-            offered::{find_invalid_cannot_entry, reduce_to_supported},
+            offered::{find_typo_in_unsupported_list, remove_unsupported_lines},
         },
         run::WorldKind,
     },
     scenario::{Scenario, library::NamedScenario},
     worlds::{
-        self, PrepareOutcome, PreparedWorld,
+        self, PreparedWorld, WorldSetupOutcome,
         kube::{KubeOptions, OperatorChoice},
     },
 };
 
 pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     let adapter = Adapter::load(path).map_err(|why| bad_input(format!("failed to {why}")))?;
-    if let Some(entry) = find_invalid_cannot_entry(&adapter) {
+    if let Some(entry) = find_typo_in_unsupported_list(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
             "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario line can start \
@@ -65,7 +65,8 @@ pub(super) fn retain_supported_scenarios(
 ) -> Result<Vec<String>, CommandError> {
     let mut skipped = Vec::new();
     entries.retain(|entry| {
-        let why = adapter.and_then(|adapter| reduce_to_supported(adapter, &entry.scenario).err());
+        let why =
+            adapter.and_then(|adapter| remove_unsupported_lines(adapter, &entry.scenario).err());
         skipped.extend(why.iter().map(|why| format!("{}: {why}", entry.name)));
         why.is_none()
     });
@@ -76,13 +77,13 @@ pub(super) fn retain_supported_scenarios(
 }
 
 /// Returns the scenario without the lines that the adapter's operator does not support, and a list of those lines.
-pub(super) fn adapt_scenario(
+pub(super) fn adapt_scenario_to_operator(
     options: &RunArgs,
     adapter: Option<&Adapter>,
     scenario: &Scenario,
 ) -> Result<(Scenario, Vec<String>), CommandError> {
     let Some(adapter) = adapter else { return Ok((scenario.clone(), Vec::new())) };
-    let offered = reduce_to_supported(adapter, scenario).map_err(bad_input)?;
+    let offered = remove_unsupported_lines(adapter, scenario).map_err(bad_input)?;
     let scenario =
         if options.any.fair { relax_scenario(offered.scenario) } else { offered.scenario };
     Ok((scenario, [offered.undone, offered.unjudged].concat()))
@@ -102,11 +103,11 @@ pub(super) fn prepare_world_for_run(
 }
 
 pub(super) fn into_prepared_world(
-    setup_result: Result<PrepareOutcome, WorldSetupError>,
+    setup_result: Result<WorldSetupOutcome, WorldSetupError>,
 ) -> Result<PreparedWorld, CommandError> {
     match setup_result {
-        Ok(PrepareOutcome::Here(world)) => Ok(world),
-        Ok(PrepareOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
+        Ok(WorldSetupOutcome::Here(world)) => Ok(world),
+        Ok(WorldSetupOutcome::Elsewhere(code)) => Err(CommandError::EndedElsewhere(code)),
         Err(error) => Err(CommandError::BadInput(error.to_string())),
     }
 }

@@ -31,7 +31,7 @@ use crate::{
         EXIT_BAD_INPUT, Verdict,
         card::{
             fair::is_scored_by_default,
-            offered::reduce_to_supported,
+            offered::remove_unsupported_lines,
             score::{CheckCategory, ScoreCard, ScoredRun},
         },
         reproduce,
@@ -110,7 +110,7 @@ fn plan_runs(
         for story in scenarios {
             // A scenario without its essential action would pass without testing anything. Manual edits are exempt:
             // they only apply to objects that exist.
-            let reduced = reduce_to_supported(&adapter, &story.scenario);
+            let reduced = remove_unsupported_lines(&adapter, &story.scenario);
             match reduced.map_or_else(|it| Some(it.0), |it| it.essential) {
                 Some(sentence) => drop(card.not_offered.insert(story.name.clone(), sentence)),
                 None => (1..=options.seeds).for_each(|seed| {

@@ -22,7 +22,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     let (scenarios, campaign_options) = split_into_run_and_fuzz_args(options)?;
     remove_old_shard_result(options)?;
     let reports = run::run_scenarios(&scenarios)?;
-    let counted = reports.iter().map(crate::report::Report::effective_verdict);
+    let counted = reports.iter().map(crate::report::Report::verdict_ignoring_known_failure);
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(SuiteResult::from_reports(&reports));

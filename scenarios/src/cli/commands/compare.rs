@@ -26,9 +26,9 @@ const TABLE_ROWS: [TableRow; 10] = [
     ("seed", |soak| format_json_value(&soak.begin["seed"])),
     ("etcd", |soak| format_json_value(&soak.begin["etcd_version"])),
     ("simulated days", |soak| format!("{:.1}", soak.simulated_days())),
-    ("wall-clock seconds per day", |soak| soak.format_per_day("/wall_s")),
-    ("faults per day", |soak| soak.format_per_day("/faults")),
-    ("writes per day", |soak| soak.format_per_day("/clients/acknowledged")),
+    ("wall-clock seconds per day", |soak| soak.format_metric_per_day("/wall_s")),
+    ("faults per day", |soak| soak.format_metric_per_day("/faults")),
+    ("writes per day", |soak| soak.format_metric_per_day("/clients/acknowledged")),
     ("longest stall, s", |soak| soak.format_scaled_metric("/longest_stall_ms", 1_000.0)),
     ("memory, MiB", |soak| soak.format_scaled_metric("/resident_kib", 1_024.0)),
     ("verdict", |soak| format_json_value(&soak.verdict["verdict"])),
@@ -82,7 +82,7 @@ impl SoakRun {
         self.last.pointer(json_pointer).and_then(Value::as_f64).unwrap_or_default()
     }
 
-    fn format_per_day(&self, json_pointer: &str) -> String {
+    fn format_metric_per_day(&self, json_pointer: &str) -> String {
         self.format_scaled_metric(json_pointer, self.simulated_days().max(f64::EPSILON))
     }
 

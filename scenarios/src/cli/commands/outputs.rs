@@ -44,7 +44,7 @@ struct HtmlPages {
 impl<'a> RunOutputs<'a> {
     pub(super) fn new(options: &'a RunArgs, several: bool) -> Result<Self, CommandError> {
         let html = options.html.as_deref();
-        let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::from_path);
+        let pages = html.filter(|path| several || path.is_dir()).map(HtmlPages::for_output_path);
         let html = pages.as_ref().map(|pages| pages.index.as_path()).or(html);
         let asked = [
             ("junit", options.junit.as_deref()),
@@ -136,7 +136,7 @@ impl<'a> RunOutputs<'a> {
 impl HtmlPages {
     /// Chooses the layout for `--html path`. If `path` is an `.html` file, it becomes the index, and the pages go in a
     /// sibling directory of the same name. Otherwise `path` is a directory that holds the pages and `index.html`.
-    fn from_path(path: &Path) -> Self {
+    fn for_output_path(path: &Path) -> Self {
         let is_page = path.extension().is_some_and(|it| it == "html" || it == "htm");
         let folder = if is_page { path.with_extension("") } else { path.to_owned() };
         let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
@@ -192,7 +192,7 @@ mod tests {
             ("out/last.html", ["out/last.html", "out/last", "last/"]),
             ("out/runs", ["out/runs/index.html", "out/runs", ""]),
         ] {
-            let HtmlPages { index, folder, link, .. } = HtmlPages::from_path(Path::new(path));
+            let HtmlPages { index, folder, link, .. } = HtmlPages::for_output_path(Path::new(path));
             assert_eq!([index.display().to_string(), folder.display().to_string(), link], expected);
         }
     }

@@ -16,7 +16,7 @@ use simulator::determinism::real_monotonic_time;
 
 use super::{CommandError, bad_input, operation_error};
 use crate::{
-    cli::PlantedArgs,
+    cli::PlantedBugsArgs,
     fuzz::{
         FuzzRunResult,
         failure::{fault_count, instruction_count},
@@ -35,7 +35,7 @@ const SHRINK_TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_SEED_COUNT: u64 = 30;
 
-pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
+pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
     if !should_run_bug_search(options) {
         list_bugs();
         return Ok(Verdict::Pass);
@@ -55,8 +55,11 @@ pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
         scores.push(score);
         if let Some(path) = &options.card {
             // Write the score card after each bug, so that an interrupted search keeps its results.
-            let page =
-                card::render_markdown(&scores, PLANTED_BUGS.len(), &score_card_command(options));
+            let page = card::render_markdown(
+                &scores,
+                PLANTED_BUGS.len(),
+                &command_to_regenerate_score_card(options),
+            );
             fs::write(path, page).map_err(|why| {
                 operation_error(format!("write the --card file {}: {why}", path.display()))
             })?;
@@ -67,8 +70,8 @@ pub(super) fn run(options: &PlantedArgs) -> Result<Verdict, CommandError> {
     Ok(if missed { Verdict::Liveness } else { Verdict::Pass })
 }
 
-fn should_run_bug_search(options: &PlantedArgs) -> bool {
-    let PlantedArgs { names, run, seeds, shard, card, json } = options;
+fn should_run_bug_search(options: &PlantedBugsArgs) -> bool {
+    let PlantedBugsArgs { names, run, seeds, shard, card, json } = options;
     let has_options = !names.is_empty() || seeds.is_some() || shard.of > 1 || card.is_some();
     *run || has_options || *json
 }
@@ -82,7 +85,7 @@ fn list_bugs() {
     println!("check that the tests detect every bug: scenarios planted --run");
 }
 
-fn score_card_command(options: &PlantedArgs) -> String {
+fn command_to_regenerate_score_card(options: &PlantedBugsArgs) -> String {
     let card: String = options.card.iter().map(|path| path.display().to_string()).collect();
     let seeds = options.seeds.unwrap_or(DEFAULT_SEED_COUNT);
     let names: String = options.names.iter().map(|name| format!(" {name}")).collect();
@@ -91,7 +94,7 @@ fn score_card_command(options: &PlantedArgs) -> String {
     format!("scenarios planted{names} --seeds {seeds}{shard} --card {card}")
 }
 
-fn selected_bugs(options: &PlantedArgs) -> Result<Vec<&'static PlantedBug>, CommandError> {
+fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, CommandError> {
     if options.names.is_empty() {
         return Ok(options.shard.select_shard_items(PLANTED_BUGS.iter()));
     }
@@ -118,9 +121,9 @@ struct BugSearch {
 }
 
 /// The ID of the first built-in scenario. It is large because generated scenarios use their seeds as IDs.
-const BUILT_IN_RUN_OFFSET: u64 = 1 << 32;
+const FIRST_BUILT_IN_SCENARIO_ID: u64 = 1 << 32;
 
-struct BugDetection {
+struct RunThatDetectedBug {
     scenario: Scenario,
     seed: u64,
     failed: FuzzRunResult,
@@ -130,10 +133,10 @@ impl BugSearch {
     /// Returns the scenario that `scenario_id` identifies.
     ///
     /// - 0: a scaling scenario without faults.
-    /// - [`BUILT_IN_RUN_OFFSET`] + n: the built-in scenario at index n.
+    /// - [`FIRST_BUILT_IN_SCENARIO_ID`] + n: the built-in scenario at index n.
     /// - Any ID in between: the random scenario generated with that ID as its seed.
-    fn scenario_for_run(&self, scenario_id: u64) -> Scenario {
-        if let Some(file) = scenario_id.checked_sub(BUILT_IN_RUN_OFFSET) {
+    fn scenario_by_id(&self, scenario_id: u64) -> Scenario {
+        if let Some(file) = scenario_id.checked_sub(FIRST_BUILT_IN_SCENARIO_ID) {
             return self.files[file as usize].scenario.clone();
         }
         match scenario_id {
@@ -142,14 +145,14 @@ impl BugSearch {
         }
     }
 
-    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &PlantedArgs) -> BugScore {
+    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &PlantedBugsArgs) -> BugScore {
         let began = real_monotonic_time();
         let by_walk = self.try_detect_bug(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
             .find_map(|seed| self.try_detect_bug(bug, seed));
         let runs = (by_walk.is_none() && by_seed.is_none()).then_some(0..self.files.len());
         let by_file = runs.into_iter().flatten().find_map(|index| {
-            let detection = self.try_detect_bug(bug, BUILT_IN_RUN_OFFSET + index as u64)?;
+            let detection = self.try_detect_bug(bug, FIRST_BUILT_IN_SCENARIO_ID + index as u64)?;
             Some((self.files[index].name.clone(), detection))
         });
         let (file, by_file) = by_file.unzip();
@@ -177,25 +180,25 @@ impl BugSearch {
         &mut self,
         bug: &'static PlantedBug,
         scenario_id: u64,
-    ) -> Option<BugDetection> {
-        let (scenario, seed) = (self.scenario_for_run(scenario_id), seed_for_run(scenario_id));
+    ) -> Option<RunThatDetectedBug> {
+        let (scenario, seed) = (self.scenario_by_id(scenario_id), seed_for_scenario(scenario_id));
         let failed = run_with_planted_bug(&scenario, seed, Some(bug));
         let has_failed = Verdict::FAILED.contains(&failed.verdict());
         let bad = has_failed && self.passes_without_bug(scenario_id, &scenario);
-        bad.then_some(BugDetection { scenario, seed, failed })
+        bad.then_some(RunThatDetectedBug { scenario, seed, failed })
     }
 
     fn passes_without_bug(&mut self, scenario_id: u64, scenario: &Scenario) -> bool {
-        let passes = || run_fuzz_scenario(scenario, seed_for_run(scenario_id)).passed();
+        let passes = || run_fuzz_scenario(scenario, seed_for_scenario(scenario_id)).passed();
         *self.passes.entry(scenario_id).or_insert_with(passes)
     }
 }
 
-fn seed_for_run(scenario_id: u64) -> u64 {
-    if scenario_id < BUILT_IN_RUN_OFFSET { scenario_id.max(1) } else { 1 }
+fn seed_for_scenario(scenario_id: u64) -> u64 {
+    if scenario_id < FIRST_BUILT_IN_SCENARIO_ID { scenario_id.max(1) } else { 1 }
 }
 
-fn shrink_failing_scenario(detection: &BugDetection, bug: &'static PlantedBug) -> Scenario {
+fn shrink_failing_scenario(detection: &RunThatDetectedBug, bug: &'static PlantedBug) -> Scenario {
     let (seed, symptom) = (detection.seed, &detection.failed.symptom);
     let until = real_monotonic_time() + SHRINK_TIMEOUT;
     let mut fails = |it: &Scenario| {
@@ -205,7 +208,7 @@ fn shrink_failing_scenario(detection: &BugDetection, bug: &'static PlantedBug) -
     shrink(&detection.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
-fn print_summary(options: &PlantedArgs, scores: &[BugScore]) {
+fn print_summary(options: &PlantedBugsArgs, scores: &[BugScore]) {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let median = card::median_scenarios_to_detect(scores);
     if options.json {
@@ -227,10 +230,10 @@ mod tests {
         let names: Vec<_> = PLANTED_BUGS.iter().take(3).map(|bug| bug.name.to_owned()).collect();
         let shard = "2/2".parse().expect("a shard");
         let options =
-            PlantedArgs { names, run: false, seeds: None, shard, card: None, json: false };
+            PlantedBugsArgs { names, run: false, seeds: None, shard, card: None, json: false };
         let selected = selected_bugs(&options).expect("known bugs");
         assert_eq!(Vec::from_iter(selected.iter().map(|bug| bug.name)), [PLANTED_BUGS[1].name]);
         let recorded = format!("{} --seeds 30 --shard 2/2", options.names.join(" "));
-        assert!(score_card_command(&options).contains(&recorded));
+        assert!(command_to_regenerate_score_card(&options).contains(&recorded));
     }
 }

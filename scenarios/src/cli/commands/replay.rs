@@ -65,7 +65,7 @@ fn find_recorded_run(input: &str) -> Result<RecordedRun, CommandError> {
         let words = ["scenarios", "run", input].map(str::to_owned);
         return Ok(RecordedRun { line: reproduce::join(&words), trace_hash: None });
     }
-    let found = find_in_json_report(&text).or_else(|| find_run_in_text_output(&text));
+    let found = find_run_in_json_report(&text).or_else(|| find_run_in_text_output(&text));
     found.ok_or_else(|| nothing_to_replay_error(input))
 }
 
@@ -77,7 +77,7 @@ fn nothing_to_replay_error(input: &str) -> CommandError {
 }
 
 /// Extracts the first run that did not pass from a JSON report, or the first run if all passed.
-fn find_in_json_report(text: &str) -> Option<RecordedRun> {
+fn find_run_in_json_report(text: &str) -> Option<RecordedRun> {
     let document: Value = serde_json::from_str(text).ok()?;
     let Some(runs) = document["runs"].as_array() else {
         let line = find_reproduce_command(&document)?.to_owned();
@@ -194,7 +194,7 @@ mod tests {
         let by_cargo = found("cargo run --bin scenarios -- run a");
         assert_eq!(by_cargo.as_deref(), Some("scenarios run a"));
         let search = serde_json::json!({"failures": [{"reproduce": "scenarios run d"}]});
-        let found = find_in_json_report(&search.to_string()).map(|found| found.line);
+        let found = find_run_in_json_report(&search.to_string()).map(|found| found.line);
         assert_eq!(found.as_deref(), Some("scenarios run d"));
     }
 
@@ -224,7 +224,7 @@ mod tests {
             })
         };
         let report = serde_json::json!({"runs": [run("pass", 1), run("safety", 2)]}).to_string();
-        let found = find_in_json_report(&report).expect("a record");
+        let found = find_run_in_json_report(&report).expect("a record");
         assert_eq!(found.line, "scenarios run walk --seed 2");
         assert_eq!(found.trace_hash.as_deref(), Some("00ff"));
     }

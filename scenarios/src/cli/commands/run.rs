@@ -46,7 +46,9 @@ pub(super) fn print_json_and_get_verdict(
             .map_err(|error| operation_error(format!("write the report: {error}")))?;
         println!("{document}");
     }
-    Ok(reports.iter().fold(Verdict::Pass, |worst, report| worst.worse(report.effective_verdict())))
+    Ok(reports
+        .iter()
+        .fold(Verdict::Pass, |worst, report| worst.worse(report.verdict_ignoring_known_failure())))
 }
 
 pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandError> {
@@ -190,8 +192,11 @@ fn execute_run(
     reporter: &mut dyn RunReporter,
 ) -> Result<FinishedRun, CommandError> {
     let PlannedRun { entry, seed, planted } = *planned;
-    let (mut scenario, left_out) =
-        adapter_setup::adapt_scenario(options, adapter.map(|it| &**it), &entry.scenario)?;
+    let (mut scenario, left_out) = adapter_setup::adapt_scenario_to_operator(
+        options,
+        adapter.map(|it| &**it),
+        &entry.scenario,
+    )?;
     let only = world.etcd_version().map_err(|error| CommandError::Cannot(error.to_string()))?;
     if let Some(version) = options.etcd_version.or(only) {
         scenario.cluster.version = version;

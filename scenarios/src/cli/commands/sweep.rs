@@ -40,7 +40,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     }
     let took = Duration::from_millis(baseline.world_ms);
     let scheduled_faults = match &options.fault {
-        None => operator_kills_at_writes(baseline.writes),
+        None => operator_kill_faults_around_writes(baseline.writes),
         Some(text) => faults_at_intervals(text, options.every, took)?,
     };
     if scheduled_faults.is_empty() {
@@ -96,7 +96,7 @@ fn is_operator_or_api_fault(fault: &Fault) -> bool {
 
 /// Returns two faults for each of the operator's first `write_count` write requests. One kills the operator just before
 /// the request, the other just after.
-fn operator_kills_at_writes(write_count: u64) -> Vec<ScheduledFault> {
+fn operator_kill_faults_around_writes(write_count: u64) -> Vec<ScheduledFault> {
     let last = u32::try_from(write_count).unwrap_or(u32::MAX);
     let kills: Vec<Fault> =
         Fault::one_of_each_kind().into_iter().filter(|it| it.trigger_call().is_some()).collect();
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn the_operator_is_killed_before_and_after_every_write() {
-        let scheduled_faults = operator_kills_at_writes(3);
+        let scheduled_faults = operator_kill_faults_around_writes(3);
         let texts: Vec<String> = scheduled_faults.iter().map(ScheduledFault::to_string).collect();
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");

@@ -81,7 +81,7 @@ impl RunReporter for ConsoleReporter {
         if self.brief && report.verdict == Verdict::Pass {
             let (seed, verdict) = (report.subject.seed, self.verdict_line(report));
             self.print_line(&format!("seed {seed:<6}  {verdict}"));
-            self.print_untested_reasons(report);
+            self.print_coverage_warnings(report);
             return;
         }
         if self.brief {
@@ -102,7 +102,7 @@ impl RunReporter for ConsoleReporter {
         if let Some(clients) = traffic_summary(report) {
             self.print_line(&clients);
         }
-        self.print_untested_reasons(report);
+        self.print_coverage_warnings(report);
         if let Some(reason) = &report.reason {
             self.print_line(&self.paint.red(&format!("why: {reason}")));
         }
@@ -118,7 +118,9 @@ impl RunReporter for ConsoleReporter {
         if !self.brief {
             return;
         }
-        let failed = reports.iter().filter(|report| report.effective_verdict() != Verdict::Pass);
+        let failed = reports
+            .iter()
+            .filter(|report| report.verdict_ignoring_known_failure() != Verdict::Pass);
         let count = failed.clone().count();
         self.print_line("");
         for report in failed {
@@ -142,7 +144,7 @@ impl RunReporter for ConsoleReporter {
 }
 
 impl ConsoleReporter {
-    fn print_untested_reasons(&mut self, report: &Report) {
+    fn print_coverage_warnings(&mut self, report: &Report) {
         for line in report.untested_reasons() {
             self.print_line(&self.paint.red(&line));
         }

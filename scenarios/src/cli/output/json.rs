@@ -46,7 +46,8 @@ struct JsonReport<'a> {
 ///
 /// Fails if a report cannot be serialized.
 pub fn render_json(runs: &[Report]) -> Result<String, serde_json::Error> {
-    let verdict =
-        runs.iter().fold(Verdict::Pass, |worst, run| worst.worse(run.effective_verdict()));
+    let verdict = runs
+        .iter()
+        .fold(Verdict::Pass, |worst, run| worst.worse(run.verdict_ignoring_known_failure()));
     serde_json::to_string_pretty(&JsonReport { verdict, exit_code: verdict.exit_code(), runs })
 }

@@ -24,8 +24,8 @@ use crate::scenario::{
             RESTORE_TO_TARGET,
         },
         manual_changes::{
-            DELETE_PVCS, FORCE_APPLY_INVALID, FORCE_APPLY_ORIGINAL, RECREATE_BACKUP_OBJECTS,
-            REMOVE_POD_QUOTA, SET_POD_QUOTA,
+            DELETE_PVCS, FORCE_APPLY_INVALID_MANIFEST, FORCE_APPLY_ORIGINAL_MANIFEST,
+            RECREATE_BACKUP_OBJECTS, REMOVE_POD_QUOTA, SET_POD_QUOTA,
         },
     },
     slot::SlotValue,
@@ -62,19 +62,22 @@ impl ScenarioGenerator {
         if deletes_pvcs {
             self.push_action(&mut instructions, DELETE_PVCS.to_instruction());
         } else if self.random.random_bool(0.5) {
-            self.push_action(&mut instructions, FORCE_APPLY_INVALID.to_instruction());
+            self.push_action(&mut instructions, FORCE_APPLY_INVALID_MANIFEST.to_instruction());
             instructions.extend(wait_instruction(5_000));
-            self.push_action(&mut instructions, UPGRADE.with_args([SlotValue::Version(version)]));
+            self.push_action(
+                &mut instructions,
+                UPGRADE.to_instruction_with_args([SlotValue::Version(version)]),
+            );
         } else {
-            self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL.to_instruction());
+            self.push_action(&mut instructions, FORCE_APPLY_ORIGINAL_MANIFEST.to_instruction());
             instructions.extend(wait_instruction(5_000));
             // Upgrades and volume expansions cannot be undone, so the user requests them again.
             if self.state.version != version {
-                let upgrade = UPGRADE.with_args([SlotValue::Version(version)]);
+                let upgrade = UPGRADE.to_instruction_with_args([SlotValue::Version(version)]);
                 self.push_action(&mut instructions, upgrade);
             }
             if self.state.volume != volume {
-                let grow = GROW_VOLUMES.with_args([SlotValue::Number(volume)]);
+                let grow = GROW_VOLUMES.to_instruction_with_args([SlotValue::Number(volume)]);
                 self.push_action(&mut instructions, grow);
             }
         }
@@ -174,10 +177,12 @@ impl ScenarioGenerator {
         let mut instructions = Vec::new();
         self.push_enable_continuous_backup(&mut instructions);
         let survivors = self.desired_size() / 2 + 1..self.desired_size();
-        instructions
-            .extend(survivors.filter_map(|ordinal| self.fault_until_healed("cut off", ordinal)));
+        instructions.extend(
+            survivors
+                .filter_map(|ordinal| self.lasting_member_fault_instruction("cut off", ordinal)),
+        );
         instructions.extend(wait_instruction(3_000));
-        instructions.push(FILL_DATABASE.with_args([SlotValue::Number(1)]));
+        instructions.push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(1)]));
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(wait_instruction(15_000));
         instructions.extend(self.majority_loss_faults());
@@ -191,7 +196,7 @@ impl ScenarioGenerator {
 
     fn push_enable_continuous_backup(&mut self, instructions: &mut Vec<Instruction>) {
         if let (None, Some(span)) = (self.state.moment, Span::from_millis(10_000)) {
-            let enable = ENABLE_CONTINUOUS_BACKUP.with_args([SlotValue::Span(span)]);
+            let enable = ENABLE_CONTINUOUS_BACKUP.to_instruction_with_args([SlotValue::Span(span)]);
             self.push_action(instructions, enable);
             // Only points in time after the first full backup can be restored.
             instructions.extend(expect_status_contains("Continuous"));
@@ -204,7 +209,10 @@ impl ScenarioGenerator {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();
         }
-        self.fault_until_healed("cut off", 2).into_iter().chain(wait_instruction(3_000)).collect()
+        self.lasting_member_fault_instruction("cut off", 2)
+            .into_iter()
+            .chain(wait_instruction(3_000))
+            .collect()
     }
 
     fn backup_instructions(&mut self) -> Vec<Instruction> {
@@ -254,11 +262,12 @@ impl ScenarioGenerator {
     /// then injects faults.
     pub(in crate::fuzz) fn full_database_step(&mut self) -> Step {
         let quota = (self.state.volume * 1024 - 512) / 2;
-        let mut instructions = vec![FILL_DATABASE.with_args([SlotValue::Number(quota)])];
+        let mut instructions =
+            vec![FILL_DATABASE.to_instruction_with_args([SlotValue::Number(quota)])];
         instructions.extend(wait_instruction(3_000));
         if self.can_expand_volumes() && self.random.random_bool(0.5) {
             let larger = SlotValue::Number(self.state.volume + 1);
-            self.push_action(&mut instructions, GROW_VOLUMES.with_args([larger]));
+            self.push_action(&mut instructions, GROW_VOLUMES.to_instruction_with_args([larger]));
         } else {
             instructions.push(DELETE_FILLER_DATA.to_instruction());
         }

@@ -24,7 +24,7 @@ impl ScenarioGenerator {
         match self.random.random_range(0..4) {
             0 => {
                 let limit = SlotValue::Number(256 << self.random.random_range(0..3));
-                self.push_action(edits, LIMIT_MEMORY.with_args([limit]));
+                self.push_action(edits, LIMIT_MEMORY.to_instruction_with_args([limit]));
             }
             1 if self.can_expand_volumes() => self.push_volume_expansion(edits),
             2 if self.can_upgrade() => self.push_version_change(edits),
@@ -37,7 +37,10 @@ impl ScenarioGenerator {
     }
 
     pub(super) fn push_volume_expansion(&mut self, edits: &mut Vec<Instruction>) {
-        self.push_action(edits, GROW_VOLUMES.with_args([SlotValue::Number(self.state.volume + 1)]));
+        self.push_action(
+            edits,
+            GROW_VOLUMES.to_instruction_with_args([SlotValue::Number(self.state.volume + 1)]),
+        );
     }
 
     fn can_upgrade(&self) -> bool {
@@ -52,7 +55,7 @@ impl ScenarioGenerator {
         let next = newer.filter(|_| !self.random.random_bool(0.3)).or(older).or(newer);
         let version = next.copied().unwrap_or(version);
         self.runs_version = false;
-        self.push_action(edits, UPGRADE.with_args([SlotValue::Version(version)]));
+        self.push_action(edits, UPGRADE.to_instruction_with_args([SlotValue::Version(version)]));
     }
 
     pub(super) fn push_random_size_change(&mut self, edits: &mut Vec<Instruction>) {
@@ -60,7 +63,7 @@ impl ScenarioGenerator {
         let may_be = |it: &u32| *it != self.desired_size() && *it >= self.fewest;
         let candidates: Vec<u32> = sizes.into_iter().filter(may_be).collect();
         if let Some(size) = candidates.choose(&mut self.random) {
-            self.push_action(edits, SCALE.with_args([SlotValue::Number(*size)]));
+            self.push_action(edits, SCALE.to_instruction_with_args([SlotValue::Number(*size)]));
         }
     }
 }

@@ -42,7 +42,7 @@ impl ScenarioGenerator {
     /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
     pub(in crate::fuzz) fn paused_cluster_step(&mut self) -> Step {
         let mut instructions = vec![PAUSE.to_instruction()];
-        instructions.extend(wait_for_in_flight_work());
+        instructions.extend(pause_grace_period_wait());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_random_size_change(&mut instructions);
         instructions.extend(self.random_wait());
@@ -55,9 +55,9 @@ impl ScenarioGenerator {
     /// restart, which then runs under faults.
     pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
-        instructions.extend(wait_for_in_flight_work());
+        instructions.extend(pause_grace_period_wait());
         // No other edit uses this value, so it always changes the spec.
-        instructions.push(LIMIT_MEMORY.with_args([SlotValue::Number(768)]));
+        instructions.push(LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]));
         instructions.extend(self.random_wait());
         instructions.push(APPROVE_RESTARTS.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
@@ -74,9 +74,13 @@ impl ScenarioGenerator {
     ///
     /// The kubelet stays stopped, so the next step must heal that fault.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
-        let mut instructions = vec![self.fault_until_healed("stop the kubelet of", 0)?];
+        let mut instructions =
+            vec![self.lasting_member_fault_instruction("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
-        self.push_action(&mut instructions, LIMIT_MEMORY.with_args([SlotValue::Number(768)]));
+        self.push_action(
+            &mut instructions,
+            LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]),
+        );
         // The status must keep reporting this, not only at first.
         instructions.extend(wait_instruction(20_000));
         instructions.extend(expect_status_contains("DisruptionBudgetSpent"));
@@ -109,6 +113,6 @@ impl ScenarioGenerator {
     }
 }
 
-fn wait_for_in_flight_work() -> Option<Instruction> {
+fn pause_grace_period_wait() -> Option<Instruction> {
     wait_instruction((PAUSE_GRACE_PERIOD.as_secs() + 1) * 1_000)
 }

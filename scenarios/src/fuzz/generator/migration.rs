@@ -15,12 +15,12 @@ use crate::scenario::{
         ActionDefinition,
         cluster::SCALE,
         external::{
-            ADD_EXTERNAL_MEMBERS, APPROVE_EXTERNAL_REMOVAL, JOIN_EXTERNAL_CLUSTER,
+            ADD_EXTERNAL_MEMBERS, APPROVE_EXTERNAL_MEMBER_REMOVAL, JOIN_EXTERNAL_CLUSTER,
             RUN_EXTERNAL_CLUSTER,
         },
         secure_join::{
             CONFIGURE_BACKUP_STORE, DELETE_JOIN_SETTINGS, ENABLE_EXTERNAL_PASSWORD,
-            RUN_EXTERNAL_TLS_CLUSTER, TRUST_CLUSTER_PEER_CA, WITHHOLD_PEER_CA_KEY,
+            REMOVE_EXTERNAL_PEER_CA_KEY, RUN_EXTERNAL_TLS_CLUSTER, TRUST_CLUSTER_PEER_CA,
         },
     },
     slot::SlotValue,
@@ -30,7 +30,8 @@ impl ScenarioGenerator {
     /// Generates a step in which the cluster joins an external etcd cluster under faults and then replaces its members.
     pub(in crate::fuzz) fn join_external_cluster_step(&mut self) -> Step {
         let hosts = if self.random.random_bool(0.3) { 1 } else { 3 };
-        let mut instructions = vec![RUN_EXTERNAL_CLUSTER.with_args([SlotValue::Number(hosts)])];
+        let mut instructions =
+            vec![RUN_EXTERNAL_CLUSTER.to_instruction_with_args([SlotValue::Number(hosts)])];
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
         instructions.push(JOIN_EXTERNAL_CLUSTER.to_instruction());
         self.push_external_member_removal(&mut instructions);
@@ -40,15 +41,19 @@ impl ScenarioGenerator {
     /// Generates a step that adds external members, scales the EtcdCluster to 0, and then moves back, all under faults.
     pub(in crate::fuzz) fn migrate_out_and_back_step(&mut self) -> Step {
         let size = self.desired_size();
-        let mut instructions = vec![ADD_EXTERNAL_MEMBERS.with_args([SlotValue::Number(size)])];
+        let mut instructions =
+            vec![ADD_EXTERNAL_MEMBERS.to_instruction_with_args([SlotValue::Number(size)])];
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
-        self.push_action(&mut instructions, SCALE.with_args([SlotValue::Number(0)]));
+        self.push_action(&mut instructions, SCALE.to_instruction_with_args([SlotValue::Number(0)]));
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
         push_heal_all_faults(&mut instructions);
         instructions.extend(expect_status_contains("MovedOut"));
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), false, false));
-        self.push_action(&mut instructions, SCALE.with_args([SlotValue::Number(size)]));
+        self.push_action(
+            &mut instructions,
+            SCALE.to_instruction_with_args([SlotValue::Number(size)]),
+        );
         self.push_external_member_removal(&mut instructions);
         Step { title: "migrate out and back".to_owned(), instructions }
     }
@@ -60,7 +65,7 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(self.random.random_range(3..=25) * 1_000));
         push_heal_all_faults(instructions);
         instructions.extend(expect_status_contains("OthersStay"));
-        instructions.push(APPROVE_EXTERNAL_REMOVAL.to_instruction());
+        instructions.push(APPROVE_EXTERNAL_MEMBER_REMOVAL.to_instruction());
         instructions.extend(self.pick_random_faults(1, Duration::from_secs(5), true, false));
         self.push_convergence_checks(instructions, true);
         instructions.push(Instruction::Expect(Expectation::WritesReadable));
@@ -75,9 +80,10 @@ impl ScenarioGenerator {
 /// Returns whether the join needs a Secret. If so, the scenario must not change the TLS mode.
 pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
-    let (Some((start, size)), Some((approval, _))) =
-        (find_action(lines, &RUN_EXTERNAL_CLUSTER), find_action(lines, &APPROVE_EXTERNAL_REMOVAL))
-    else {
+    let (Some((start, size)), Some((approval, _))) = (
+        find_action(lines, &RUN_EXTERNAL_CLUSTER),
+        find_action(lines, &APPROVE_EXTERNAL_MEMBER_REMOVAL),
+    ) else {
         return false;
     };
     let (has_tls, has_password) = (random.random_bool(0.5), random.random_bool(0.35));
@@ -93,13 +99,13 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
         let refusal = expect_status_contains("peer.crt").into_iter();
         let at = approval - 1;
         lines.splice(at..at, refusal.chain([TRUST_CLUSTER_PEER_CA.to_instruction()]));
-        lines.insert(start + 1, WITHHOLD_PEER_CA_KEY.to_instruction());
+        lines.insert(start + 1, REMOVE_EXTERNAL_PEER_CA_KEY.to_instruction());
     }
     if has_password {
         lines.insert(start + 1, ENABLE_EXTERNAL_PASSWORD.to_instruction());
     }
     if has_tls {
-        lines[start] = RUN_EXTERNAL_TLS_CLUSTER.with_args([SlotValue::Number(size)]);
+        lines[start] = RUN_EXTERNAL_TLS_CLUSTER.to_instruction_with_args([SlotValue::Number(size)]);
         // The members restart some minutes after the join, when they stop trusting the external cluster's peer CA.
         for step in steps {
             step.instructions
@@ -113,7 +119,7 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
 fn find_action(lines: &[Instruction], kind: &'static ActionDefinition) -> Option<(usize, u32)> {
     lines.iter().enumerate().find_map(|(at, line)| match line {
         Instruction::Do(Action::User(action)) if action.is_kind(kind) => {
-            Some((at, action.number()))
+            Some((at, action.number_arg()))
         }
         _ => None,
     })

@@ -20,7 +20,7 @@ use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::migration::randomize_join_settings;
-use self::triggers::{KEEP_UNLIKELY_FAULT_PROBABILITY, ResizeDirection};
+use self::triggers::{KEEP_UNTRIGGERED_FAULT_PROBABILITY, ResizeDirection};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
     Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
@@ -140,7 +140,8 @@ impl ScenarioGenerator {
         self.push_convergence_checks(&mut instructions, count > 0);
         if self.fills && self.desired_size() > 0 {
             let mebibytes = self.random.random_range(1..=10) * 200;
-            instructions.push(FILL_DATABASE.with_args([SlotValue::Number(mebibytes)]));
+            instructions
+                .push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(mebibytes)]));
         }
         Step { title: "create".to_owned(), instructions }
     }
@@ -162,7 +163,7 @@ impl ScenarioGenerator {
         }
         let sizes = edits.iter().filter_map(|edit| match edit {
             Instruction::Do(Action::User(action)) if action.is_kind(&SCALE) => {
-                Some(action.number())
+                Some(action.number_arg())
             }
             _ => None,
         });
@@ -258,7 +259,7 @@ impl ScenarioGenerator {
                 continue;
             }
             if !self.resizes.will_trigger(&scheduled)
-                && !self.swarm.random_bool(KEEP_UNLIKELY_FAULT_PROBABILITY)
+                && !self.swarm.random_bool(KEEP_UNTRIGGERED_FAULT_PROBABILITY)
             {
                 continue;
             }
@@ -277,7 +278,7 @@ impl ScenarioGenerator {
 
     /// Returns an instruction that injects fault `kind` into member `ordinal`, to last until the next `heal
     /// everything`. Returns `None` if `kind` is disabled.
-    fn fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
+    fn lasting_member_fault_instruction(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
         // Delayed by 1 ms, because an immediate fault fails the run if the member's pod is missing.

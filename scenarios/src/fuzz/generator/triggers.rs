@@ -10,7 +10,7 @@ use chaos::{
 
 /// The probability that the generator schedules a fault even though the step is not expected to trigger it. Such a
 /// fault can still fire during a repair or a restore.
-pub(super) const KEEP_UNLIKELY_FAULT_PROBABILITY: f64 = 0.1;
+pub(super) const KEEP_UNTRIGGERED_FAULT_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResizeDirection {

@@ -42,12 +42,12 @@ impl Environment {
     /// The multiplier grows with everything that delays a pod's start: slow Kubernetes, DNS caching and snapshot
     /// transfers. Even small delays matter, because one timeout of a few minutes must cover about ten starts in a row.
     pub(crate) fn timeout_factor(&self) -> u32 {
-        const DELAY_SECS_PER_TIMEOUT_FACTOR: u64 = 15;
+        const TOLERATED_POD_START_DELAY_SECS: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());
         let per_start = u64::from(self.kubernetes_slowdown.saturating_sub(1)) * 2
             + seconds(self.dns_cache)
             + seconds(self.snapshot_transfer) / 3;
-        u32::try_from(1 + per_start.div_ceil(DELAY_SECS_PER_TIMEOUT_FACTOR)).unwrap_or(u32::MAX)
+        u32::try_from(1 + per_start.div_ceil(TOLERATED_POD_START_DELAY_SECS)).unwrap_or(u32::MAX)
     }
 }
 
@@ -78,8 +78,9 @@ mod tests {
 
     #[test]
     fn taints_vary_in_one_seed_in_six_and_the_other_dimensions_in_half() {
-        let mut settings: Vec<_> =
-            (0..400).flat_map(|seed| random_environment(Seed(seed)).settings()).collect();
+        let mut settings: Vec<_> = (0..400)
+            .flat_map(|seed| random_environment(Seed(seed)).non_default_settings())
+            .collect();
         let mut counts = Vec::new();
         while let Some(kind) = settings.first().map(discriminant) {
             counts.push(settings.extract_if(.., |it| discriminant(it) == kind).count());

@@ -13,7 +13,7 @@ use simulator::determinism::Seed;
 use super::draw_log_uniform;
 
 const MIN_FAULT_DURATION: Duration = Duration::from_millis(500);
-/// The maximum duration of a short fault, which ends before any of the [`CLUSTER_TIMEOUTS_SECS`] expires.
+/// The maximum duration of a short fault, which ends before any of the [`FAILURE_DETECTION_TIMEOUTS_SECS`] expires.
 const MAX_SHORT_FAULT_DURATION: Duration = Duration::from_secs(45);
 const MAX_FAULT_DURATION: Duration = Duration::from_secs(15 * 60);
 /// The maximum duration of a fault that is expensive to simulate. It is still long enough to outlast the node monitor
@@ -24,7 +24,7 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// - 50 s: Kubernetes' node monitor grace period.
 /// - 60 s: the operator's member timeout.
 /// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
-const CLUSTER_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
+const FAILURE_DETECTION_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
 /// The default probability that an unscripted scenario enables a fault kind. It applies to kinds that set no
 /// probability of their own (`odds` is 0). Other scenarios do not pick those kinds.
@@ -62,7 +62,7 @@ impl UnscriptedFaultPicker {
             fault = fault.with_peer(FaultTarget::Any);
         }
         if fault.traffic_factor().is_some() {
-            fault = fault.with_factor(self.random.random_range(2..=10));
+            fault = fault.with_traffic_factor(self.random.random_range(2..=10));
         }
         if fault.delay().is_some() {
             let (least, most) = (Duration::from_millis(100), Duration::from_secs(30));
@@ -94,13 +94,13 @@ impl UnscriptedFaultPicker {
         weighted.choose(&mut self.random).copied()
     }
 
-    /// Picks a fault duration: 70% are short, 20% are close to one of [`CLUSTER_TIMEOUTS_SECS`], and 10% are long.
+    /// Picks a fault duration: 70% are short, 20% are close to one of [`FAILURE_DETECTION_TIMEOUTS_SECS`], and 10% are long.
     fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
         let random = &mut self.random;
         let drawn = match random.random_range(0..10) {
             0..7 => draw_log_uniform(random, MIN_FAULT_DURATION, MAX_SHORT_FAULT_DURATION)?,
             7..9 => {
-                let timeout = CLUSTER_TIMEOUTS_SECS.choose(random)?;
+                let timeout = FAILURE_DETECTION_TIMEOUTS_SECS.choose(random)?;
                 Span::from_millis(random.random_range(timeout - 5..=timeout + 20) * 1_000)?
             }
             _ => draw_log_uniform(random, MAX_SHORT_FAULT_DURATION, MAX_FAULT_DURATION)?,

@@ -3,13 +3,13 @@
 use chaos::targeting::DamageKind;
 use rand::Rng;
 
-use super::{UnscriptedGenerator, span_from_secs};
+use super::{UnscriptedScenarioGenerator, span_from_secs};
 use crate::{
     inputs::INPUT_TABLE,
     scenario::{
         Action, Expectation, Instruction, Oracle, Span,
         actions::{
-            generic::{FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_ADVICE},
+            generic::{FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE},
             manual_changes::REMOVE_POD_QUOTA,
         },
         slot::SlotValue,
@@ -23,19 +23,21 @@ const CONVERGE_TIMEOUT_SECS: u64 = 20 * 60;
 /// Seconds allowed for a backup, or for a new cluster to start.
 const BACKUP_OR_STARTUP_TIMEOUT_SECS: u64 = 6 * 60;
 
-impl UnscriptedGenerator {
+impl UnscriptedScenarioGenerator {
     /// Appends instructions that heal all faults, remove blocking annotations and quotas, and expect the cluster to
     /// recover.
     pub(super) fn push_recovery_phase(&mut self) {
         self.push_if_valid(Instruction::Do(Action::Heal));
         // The user does not approve maintenance here: the operator must make repairs without that approval.
-        self.push_if_valid(FOLLOW_URGENT_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));
+        self.push_if_valid(
+            FOLLOW_URGENT_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
+        );
         self.push_if_valid(REMOVE_POD_QUOTA.to_instruction());
         let patch = self.spec.remove_convergence_blockers();
         self.push_patch(patch);
         // An older CRD may have pruned fields.
         if self.damages.contains(&DamageKind::Schema) {
-            self.push_patch(Some(self.spec.patch_setting_all_fields()));
+            self.push_patch(Some(self.spec.full_spec_patch()));
         }
         let is_blocking = |key: &&&str| INPUT_TABLE.annotations[**key].blocks;
         let blocking: Vec<&str> = self.annotations.iter().filter(is_blocking).copied().collect();
@@ -55,14 +57,16 @@ impl UnscriptedGenerator {
     }
 
     pub(super) fn push_convergence_phase(&mut self) {
-        self.push_if_valid(FOLLOW_ALL_STATUS_ADVICE.with_args([SlotValue::Span(Span::SECOND)]));
+        self.push_if_valid(
+            FOLLOW_ALL_STATUS_ADVICE.to_instruction_with_args([SlotValue::Span(Span::SECOND)]),
+        );
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
         if INPUT_TABLE.has_reachable_store(self.spec.valid_spec()) {
             self.push_oracle_expectation(Oracle::BackupSucceeds, BACKUP_OR_STARTUP_TIMEOUT_SECS);
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
-            0 => self.expect_edit_takes_effect(),
+            0 => self.push_edit_effect_expectation(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
             1 if !self.spec.has_field("bootstrap.join") => {
                 self.push_oracle_expectation(Oracle::SameAsNew, BACKUP_OR_STARTUP_TIMEOUT_SECS)
@@ -71,7 +75,7 @@ impl UnscriptedGenerator {
         }
     }
 
-    fn expect_edit_takes_effect(&mut self) {
+    fn push_edit_effect_expectation(&mut self) {
         let patch = match self.random.random_bool(0.4) {
             true => self.spec.set_invalid_value(&mut self.random),
             false => self.spec.edit_with_immediate_effect(&mut self.random),

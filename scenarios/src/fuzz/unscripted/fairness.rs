@@ -11,8 +11,8 @@ use crate::{
         actions::{
             DataEffect,
             generic::{
-                self, CREATE_WITH_SPEC, FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_ADVICE,
-                IGNORE_ADVICE, PATCH_SPEC,
+                self, CREATE_WITH_SPEC, FOLLOW_ALL_STATUS_ADVICE, FOLLOW_URGENT_STATUS_ADVICE,
+                IGNORE_STATUS_ADVICE, PATCH_SPEC,
             },
             manual_changes::{REMOVE_POD_QUOTA, SET_POD_QUOTA},
         },
@@ -22,7 +22,7 @@ use crate::{
 
 pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result<(), &'static str> {
     let (done, obstacles) = (Vec::new(), BTreeSet::new());
-    let mut state = PassabilityChecker { scenario, spec: Value::Null, done, obstacles };
+    let mut state = UnscriptedFairnessChecker { scenario, spec: Value::Null, done, obstacles };
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
@@ -47,14 +47,14 @@ enum OperatorBlocker<'a> {
     Annotation(&'a str),
 }
 
-struct PassabilityChecker<'a> {
+struct UnscriptedFairnessChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
     done: Vec<&'a Instruction>,
     obstacles: BTreeSet<OperatorBlocker<'a>>,
 }
 
-impl<'a> PassabilityChecker<'a> {
+impl<'a> UnscriptedFairnessChecker<'a> {
     fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
         if action.row.data == DataEffect::Begins {
             self.spec = self.scenario.cluster.to_etcd_cluster_spec();
@@ -64,7 +64,7 @@ impl<'a> PassabilityChecker<'a> {
             || INPUT_TABLE.annotations.get(action.annotation_key()).is_some_and(|it| it.blocks);
         if action.is_kind(&CREATE_WITH_SPEC) || action.is_kind(&PATCH_SPEC) {
             return self.apply_patch(action.yaml_argument());
-        } else if action.is_kind(&generic::ANNOTATE) && blocks() {
+        } else if action.is_kind(&generic::ANNOTATE_CLUSTER) && blocks() {
             self.obstacles.insert(OperatorBlocker::Annotation(action.annotation_key()));
         } else if action.is_kind(&generic::REMOVE_ANNOTATION) {
             self.obstacles.remove(&OperatorBlocker::Annotation(action.annotation_key()));
@@ -91,7 +91,11 @@ impl<'a> PassabilityChecker<'a> {
     fn check_expectation_is_passable(&mut self, oracle: &Oracle) -> Result<(), &'static str> {
         let reaction = self.done.iter().rev().find_map(|line| match line {
             Instruction::Do(Action::User(action)) => {
-                let policies = [&FOLLOW_ALL_STATUS_ADVICE, &FOLLOW_URGENT_ADVICE, &IGNORE_ADVICE];
+                let policies = [
+                    &FOLLOW_ALL_STATUS_ADVICE,
+                    &FOLLOW_URGENT_STATUS_ADVICE,
+                    &IGNORE_STATUS_ADVICE,
+                ];
                 policies.into_iter().any(|policy| action.is_kind(policy)).then_some(action)
             }
             _ => None,
@@ -101,7 +105,7 @@ impl<'a> PassabilityChecker<'a> {
             checks.any(|it| matches!(it, Instruction::Expect(Expectation::Oracle { oracle, .. }) if *oracle == earlier))
         };
         let is_in_order = match oracle {
-            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&IGNORE_ADVICE)),
+            Oracle::Recovers => reaction.is_some_and(|it| !it.is_kind(&IGNORE_STATUS_ADVICE)),
             Oracle::Converges => {
                 reaction.is_some_and(|it| it.is_kind(&FOLLOW_ALL_STATUS_ADVICE))
                     && follows(Oracle::Recovers)

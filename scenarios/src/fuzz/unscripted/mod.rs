@@ -34,28 +34,33 @@ use crate::{
 };
 
 /// The fraction of unscripted scenarios that check only invariants, and end without waiting for the cluster to recover.
-const SAFETY_ONLY_PROBABILITY: f64 = 0.25;
+const INVARIANTS_ONLY_SCENARIO_PROBABILITY: f64 = 0.25;
 
 /// The probability that a scenario is limited to a few kinds of operation and one or two spec fields.
 ///
 /// The limit helps to reach states that need operation A directly followed by operation B. With many kinds to pick
 /// from, another operation would usually come in between and undo A.
-const FEW_OPERATIONS_PROBABILITY: f64 = 0.5;
+const LIMIT_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
 #[must_use]
-pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
+pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     let seed = Seed(seed).derive("unscripted");
     let environment = environment::random_environment(seed);
     let mut surroundings =
         KubernetesSetup { environment, ..generate::random_kubernetes_setup(seed, false) };
-    let mut generator = UnscriptedGenerator::new(seed, kinds, &surroundings);
-    let mut steps = vec![generator.build_step("create", UnscriptedGenerator::push_creation_phase)];
-    let push_operations = UnscriptedGenerator::push_random_operations;
+    let mut generator = UnscriptedScenarioGenerator::new(seed, kinds, &surroundings);
+    let mut steps =
+        vec![generator.build_step("create", UnscriptedScenarioGenerator::push_creation_phase)];
+    let push_operations = UnscriptedScenarioGenerator::push_random_operations;
     steps.push(generator.build_step("overlapping operations", push_operations));
-    steps.push(generator.build_step("heal and recover", UnscriptedGenerator::push_recovery_phase));
+    steps.push(
+        generator.build_step("heal and recover", UnscriptedScenarioGenerator::push_recovery_phase),
+    );
     if !generator.is_safety_only {
-        steps.push(generator.build_step("converge", UnscriptedGenerator::push_convergence_phase));
+        steps.push(
+            generator.build_step("converge", UnscriptedScenarioGenerator::push_convergence_phase),
+        );
     }
     // A restore pod mounts the backup volume and a member's, so both have to be on one node.
     if generator.spec.has_field("backup.store.volume") {
@@ -74,7 +79,7 @@ pub(crate) fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
     maybe_add_neighbours(scenario, seed)
 }
 
-struct UnscriptedGenerator {
+struct UnscriptedScenarioGenerator {
     random: SmallRng,
     swarm: FaultGenerator,
     /// The kinds of faults that the command line allows.
@@ -99,14 +104,14 @@ struct UnscriptedGenerator {
     lines: Vec<Instruction>,
 }
 
-impl UnscriptedGenerator {
+impl UnscriptedScenarioGenerator {
     fn new(seed: Seed, kinds: &[Fault], surroundings: &KubernetesSetup) -> Self {
         let mut random = seed.stream("operations");
         let is_tainted = surroundings.environment.tainted;
         let mut spec = SpecGenerator::with_random_spec(&mut seed.stream("spec"), is_tainted);
         let prefix =
             prefix::maybe_choose_opening_sequence(&mut seed.stream("prefix"), kinds, &mut spec);
-        let is_narrow = random.random_bool(FEW_OPERATIONS_PROBABILITY);
+        let is_narrow = random.random_bool(LIMIT_OPERATION_KINDS_PROBABILITY);
         if is_narrow {
             spec.restrict_to_few_fields(&mut random);
         }
@@ -114,7 +119,7 @@ impl UnscriptedGenerator {
         let mut state = ScenarioState::new(&cluster, true, &surroundings.own);
         state.unscripted = true;
         Self {
-            is_safety_only: random.random_bool(SAFETY_ONLY_PROBABILITY),
+            is_safety_only: random.random_bool(INVARIANTS_ONLY_SCENARIO_PROBABILITY),
             is_narrow,
             short_waits_left: match !is_narrow && random.random_bool(0.4) {
                 true => random.random_range(1..=6),

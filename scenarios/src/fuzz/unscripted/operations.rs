@@ -6,7 +6,7 @@ use chaos::{
 };
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{UnscriptedGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
+use super::{UnscriptedScenarioGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
 use crate::{
     inputs::{AnnotationEntry, INPUT_TABLE, WhenSettable, YamlFlowMapping},
     scenario::{
@@ -52,11 +52,11 @@ const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
 
 const INPUT_TABLE_OPERATION_WEIGHT: u32 = 2;
 
-impl UnscriptedGenerator {
+impl UnscriptedScenarioGenerator {
     pub(super) fn push_creation_phase(&mut self) {
         self.create_prerequisites();
         self.push_create_cluster();
-        self.change_advice_policy();
+        self.push_random_advice_policy();
         match self.prefix {
             Some(prefix) => self.push_opening_sequence(prefix),
             None if self.short_waits_left > 0 => self.push_wait(100),
@@ -141,7 +141,7 @@ impl UnscriptedGenerator {
             LoseData => self.push_data_loss_fault(),
             Damage => self.push_corruption_fault(|_| true),
             Recreate => self.recreate_cluster(),
-            ChangeReaction => self.change_advice_policy(),
+            ChangeReaction => self.push_random_advice_policy(),
             RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
             }
@@ -159,13 +159,15 @@ impl UnscriptedGenerator {
 
     fn push_create_cluster(&mut self) {
         let patch = self.spec.patch_from_declared_spec(&self.cluster);
-        self.push_if_valid(generic::CREATE_WITH_SPEC.with_args([SlotValue::Yaml(patch)]));
+        self.push_if_valid(
+            generic::CREATE_WITH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]),
+        );
     }
 
     pub(super) fn push_patch(&mut self, patch: Option<YamlFlowMapping>) -> bool {
         self.create_prerequisites();
         let Some(patch) = patch else { return false };
-        self.push_if_valid(generic::PATCH_SPEC.with_args([SlotValue::Yaml(patch)]))
+        self.push_if_valid(generic::PATCH_SPEC.to_instruction_with_args([SlotValue::Yaml(patch)]))
     }
 
     /// Appends an instruction that sets the annotation `key` to a random valid value, or that removes the annotation.
@@ -181,18 +183,20 @@ impl UnscriptedGenerator {
         if entry.pod {
             let pods = self.state.size.unwrap_or(0).max(1);
             values.push(SlotValue::Number(self.random.random_range(0..pods)));
-            return self.push_if_valid(generic::ANNOTATE_POD.with_args(values));
+            return self.push_if_valid(generic::ANNOTATE_POD.to_instruction_with_args(values));
         }
         if entry.needs.iter().any(|path| path == "backup.store") {
             self.maybe_corrupt_backup();
         }
         self.annotations.insert(key);
-        self.push_if_valid(generic::ANNOTATE.with_args(values))
+        self.push_if_valid(generic::ANNOTATE_CLUSTER.to_instruction_with_args(values))
     }
 
     pub(super) fn remove_annotation(&mut self, key: &str) -> bool {
         self.annotations.remove(key);
-        self.push_if_valid(generic::REMOVE_ANNOTATION.with_args([SlotValue::Text(key.to_owned())]))
+        self.push_if_valid(
+            generic::REMOVE_ANNOTATION.to_instruction_with_args([SlotValue::Text(key.to_owned())]),
+        )
     }
 
     pub(super) fn push_fault(&mut self, fault: Fault) -> bool {
@@ -284,13 +288,13 @@ impl UnscriptedGenerator {
         true
     }
 
-    fn change_advice_policy(&mut self) -> bool {
+    fn push_random_advice_policy(&mut self) -> bool {
         let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
         let delay = [SlotValue::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {
-            0 => generic::IGNORE_ADVICE.to_instruction(),
-            1 => generic::FOLLOW_ALL_STATUS_ADVICE.with_args(delay),
-            _ => generic::FOLLOW_URGENT_ADVICE.with_args(delay),
+            0 => generic::IGNORE_STATUS_ADVICE.to_instruction(),
+            1 => generic::FOLLOW_ALL_STATUS_ADVICE.to_instruction_with_args(delay),
+            _ => generic::FOLLOW_URGENT_STATUS_ADVICE.to_instruction_with_args(delay),
         };
         self.push_if_valid(line)
     }

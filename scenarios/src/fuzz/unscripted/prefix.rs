@@ -4,13 +4,13 @@
 use chaos::faults::Fault;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
-use super::{UnscriptedGenerator, spec::SpecGenerator};
+use super::{UnscriptedScenarioGenerator, spec::SpecGenerator};
 use crate::{
     inputs::{INPUT_TABLE, ScenarioPrefix, WhenSettable},
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
 };
 
-const FIXED_OPENING_PROBABILITY: f64 = 0.1;
+const SCENARIO_PREFIX_PROBABILITY: f64 = 0.1;
 
 /// Randomly decides whether the scenario starts with one of the predefined instruction sequences in `table.yaml`. If
 /// so, returns that sequence and sets the `spec` fields that the sequence needs.
@@ -24,7 +24,7 @@ pub(super) fn maybe_choose_opening_sequence(
         kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
     };
     let prefix = INPUT_TABLE.prefixes.choose(random);
-    let prefix = prefix.filter(|_| random.random_bool(FIXED_OPENING_PROBABILITY))?;
+    let prefix = prefix.filter(|_| random.random_bool(SCENARIO_PREFIX_PROBABILITY))?;
     // A cluster that joins another one has no members of its own at first.
     let fits = prefix_instructions(prefix).all(is_allowed) && !spec.has_field("bootstrap.join");
     (fits && spec.merge_patch_if_valid(&prefix.spec, WhenSettable::FirstCreation)).then_some(prefix)
@@ -34,7 +34,7 @@ fn prefix_instructions(prefix: &ScenarioPrefix) -> impl Iterator<Item = Instruct
     prefix.lines.iter().filter_map(|line| parse_instruction(line))
 }
 
-impl UnscriptedGenerator {
+impl UnscriptedScenarioGenerator {
     pub(super) fn push_opening_sequence(&mut self, prefix: &ScenarioPrefix) {
         for line in prefix_instructions(prefix) {
             match &line {

@@ -17,7 +17,7 @@ type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 ///
 /// It is high for fields that take effect slowly, such as a backup schedule. It is lower for the rest, because setting
 /// them on a running cluster tests a rollout.
-fn initial_spec_probability(field: &SpecFieldInputs) -> f64 {
+fn probability_set_at_creation(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
 
@@ -66,7 +66,7 @@ impl SpecGenerator {
             let is_first = row.1.when == WhenSettable::FirstCreation && !needs_toleration;
             let is_chosen = is_first
                 || row.1.when == WhenSettable::Always
-                    && random.random_bool(initial_spec_probability(row.1));
+                    && random.random_bool(probability_set_at_creation(row.1));
             if is_chosen && !spec.has_field(row.0) {
                 spec.try_set_fields(vec![row], WhenSettable::FirstCreation, random);
             }
@@ -115,7 +115,7 @@ impl SpecGenerator {
     }
 
     /// Returns a patch that rewrites every field except `bootstrap`, which applies only at creation.
-    pub(super) fn patch_setting_all_fields(&self) -> YamlFlowMapping {
+    pub(super) fn full_spec_patch(&self) -> YamlFlowMapping {
         let mut whole = self.valid.clone();
         json_path::remove(&mut whole, "bootstrap");
         whole.into()
@@ -132,7 +132,7 @@ impl SpecGenerator {
 
     /// Edits the spec: first removes any invalid value that an earlier edit set on purpose, then applies `change`.
     /// Returns a merge patch with both changes, or `None` if the spec is unchanged.
-    fn apply_change(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
+    fn edit_and_build_patch(&mut self, change: impl FnOnce(&mut Self)) -> Option<YamlFlowMapping> {
         let before = self.spec_as_submitted();
         self.mistake = None;
         change(self);
@@ -143,7 +143,7 @@ impl SpecGenerator {
     /// Sets, changes or removes one of the spec fields enabled for this scenario. Returns the merge patch, if any.
     pub(super) fn random_edit(&mut self, random: &mut SmallRng) -> Option<YamlFlowMapping> {
         self.previous = self.valid.clone();
-        self.apply_change(|spec| {
+        self.edit_and_build_patch(|spec| {
             for _ in 0..MAX_EDIT_ATTEMPTS {
                 let weight =
                     |(_, field): &FieldPathAndInputs| BASE_FIELD_WEIGHT + field.probability();
@@ -162,7 +162,9 @@ impl SpecGenerator {
     /// Returns a patch that reverts the last edit, or `None` if reverting is not allowed, as for an immutable field.
     pub(super) fn undo_last_edit(&mut self) -> Option<YamlFlowMapping> {
         let previous = self.previous.clone();
-        self.apply_change(|spec| _ = spec.replace_spec_if_allowed(previous, WhenSettable::Always))
+        self.edit_and_build_patch(|spec| {
+            _ = spec.replace_spec_if_allowed(previous, WhenSettable::Always)
+        })
     }
 
     /// Merges `patch` into the spec and returns true. If that change is not allowed, keeps the spec and returns false.
@@ -177,7 +179,7 @@ impl SpecGenerator {
             INPUT_TABLE.fields.iter().filter(|(_, it)| !it.invalid.is_empty()).collect();
         let (path, field) = *rows.choose(random)?;
         let value = field.invalid.choose(random)?.clone();
-        self.apply_change(|spec| spec.mistake = Some((path, value)))
+        self.edit_and_build_patch(|spec| spec.mistake = Some((path, value)))
     }
 
     /// Makes a random spec edit and returns its patch. Picks only edits that a correct operator applies to the
@@ -200,14 +202,14 @@ impl SpecGenerator {
                 && !row.1.permanent
                 && candidate["size"] != 0
                 && self.is_change_allowed(&candidate, WhenSettable::Always);
-            is_visible.then(|| self.apply_change(|spec| spec.valid = candidate))?
+            is_visible.then(|| self.edit_and_build_patch(|spec| spec.valid = candidate))?
         })
     }
 
     /// Returns a patch that undoes the edits that would keep the cluster from converging. It removes any deliberately
     /// invalid value, scales a cluster of size 0 back up, and reverts any request to shrink the volumes.
     pub(super) fn remove_convergence_blockers(&mut self) -> Option<YamlFlowMapping> {
-        self.apply_change(|spec| {
+        self.edit_and_build_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }

@@ -14,8 +14,9 @@ use crate::{
     },
 };
 
-static SCENARIOS: LazyLock<Vec<Scenario>> =
-    LazyLock::new(|| (1..=1_500).map(|seed| scenario(seed, &Fault::one_of_each_kind())).collect());
+static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
+    (1..=1_500).map(|seed| generate_unscripted_scenario(seed, &Fault::one_of_each_kind())).collect()
+});
 
 fn user_actions(scenario: &Scenario) -> impl Iterator<Item = &UserAction> {
     scenario.instructions().filter_map(|line| match line {
@@ -38,7 +39,7 @@ fn every_seed_gives_a_fair_scenario_that_parses_back() {
     for (made, seed) in SCENARIOS.iter().zip(1..).take(150) {
         assert_eq!(parse(&made.to_string()).as_ref(), Ok(made), "seed {seed}:\n{made}");
         assert_eq!(check_scenario_is_passable(made), Ok(()), "seed {seed}:\n{made}");
-        assert_eq!(made, &scenario(seed, &Fault::one_of_each_kind()));
+        assert_eq!(made, &generate_unscripted_scenario(seed, &Fault::one_of_each_kind()));
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) enum RecoveryRequestKind {
 }
 
 /// The name of this invariant: a recovery or restore keeps every write that a surviving volume or backup still has.
-pub(crate) const KEEPS_SAVED_WRITES_INVARIANT: &str =
+pub(crate) const NO_AVOIDABLE_LOSS_INVARIANT: &str =
     "a recovery or restore keeps the writes that it can reach";
 
 impl RecoveryRequestKind {
@@ -170,7 +170,7 @@ impl RecoveryRequests {
 
     /// Stops requiring the requested restores and recoveries to reach a minimum revision. Called when data is
     /// destroyed, because the last copy of that revision may be gone.
-    pub(crate) fn clear_min_revisions(&mut self) {
+    pub(crate) fn clear_min_surviving_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }
 
@@ -215,7 +215,7 @@ impl RecoveryRequests {
                     kind.name(),
                     value
                 );
-                (KEEPS_SAVED_WRITES_INVARIANT, evidence)
+                (NO_AVOIDABLE_LOSS_INVARIANT, evidence)
             }
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,

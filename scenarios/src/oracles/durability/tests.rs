@@ -42,8 +42,8 @@ fn a_loss_needs_a_request_and_must_stay_above_its_floor() {
     assert_eq!(violation(&RecoveryRequests::default(), 5), Some(NO_UNREQUESTED_LOSS_INVARIANT));
     let mut open = requests_with(RecoveryRequestKind::QuorumRecovery, Some(10));
     assert_eq!(violation(&open, 11), None);
-    assert_eq!(violation(&open, 10), Some(KEEPS_SAVED_WRITES_INVARIANT));
-    open.clear_min_revisions();
+    assert_eq!(violation(&open, 10), Some(NO_AVOIDABLE_LOSS_INVARIANT));
+    open.clear_min_surviving_revisions();
     assert_eq!(violation(&open, 1), None);
 }
 
@@ -89,7 +89,7 @@ fn reusing_volumes_revokes_the_permission_to_start_empty() {
     let floor = Some(MinSurvivingRevision { revision: 9, because: "the volumes had revision" });
     let kind = RecoveryRequestKind::ReuseVolumes;
     open.add(RecoveryRequest::new(kind, "u".to_owned(), floor, lineage("1f", 0)));
-    assert_eq!(violation(&open, 5), Some(KEEPS_SAVED_WRITES_INVARIANT));
+    assert_eq!(violation(&open, 5), Some(NO_AVOIDABLE_LOSS_INVARIANT));
 }
 
 #[test]

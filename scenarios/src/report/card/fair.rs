@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::offered::{first_non_portable_line, wait_instead_of_expectation};
+use super::offered::{first_operator_specific_line, wait_instead_of_expectation};
 use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
 
 /// The time added to every timeout when operators are scored against each other. It is more than twice the time that
@@ -36,7 +36,7 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
         Instruction::Do(Action::User(it)) => it.row.words == "delete all PVCs",
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
-    first_non_portable_line(scenario).is_none()
+    first_operator_specific_line(scenario).is_none()
         && !scenario.instructions().any(is_special)
         && waits.sum::<Duration>() <= MAX_TOTAL_WAIT
 }

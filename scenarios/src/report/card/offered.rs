@@ -14,7 +14,7 @@ use crate::scenario::{
     Action, Condition, Expectation, Instruction, Scenario, Span, UserAction, VolumeRetention,
     actions,
     actions::DataEffect,
-    aliases::{aliases, to_older_syntax},
+    aliases::{current_and_older_patterns, to_older_syntax},
 };
 
 const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
@@ -23,11 +23,11 @@ const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
 /// The longest wait that replaces a skipped expectation, such as a status check that the operator does not support. The
 /// wait gives the operator time to start working before the next step.
-const MAX_SUBSTITUTE_WAIT_MS: u64 = 10_000;
+const SKIPPED_EXPECTATION_MAX_WAIT_MS: u64 = 10_000;
 
 /// The scenario actions that work with any etcd operator, as `(syntax, required spec change)`. For example, `scale to
 /// <size>` works only if the operator's adapter file defines how to change the size.
-const PORTABLE_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
+const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
     ("delete the cluster", None),
@@ -70,26 +70,29 @@ pub struct UnsupportedScenarioLine(pub String);
 
 /// Returns the first line of `scenario` that only this project's operator supports, such as taking a backup.
 #[must_use]
-pub fn first_non_portable_line(scenario: &Scenario) -> Option<String> {
+pub fn first_operator_specific_line(scenario: &Scenario) -> Option<String> {
     let cluster = &scenario.cluster;
     let heading = [
         (cluster.tls, "clients connect over TLS"),
         (cluster.quota_follows, "the quota follows the volumes"),
     ];
     let heading = heading.into_iter().find_map(|(is, words)| is.then(|| words.to_owned()));
-    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if required_adapter_change(action).is_none());
+    let is_ours = |it: &&Instruction| matches!(it, Instruction::Do(Action::User(action)) if spec_change_required_by_action(action).is_none());
     heading.or_else(|| scenario.instructions().find(is_ours).map(ToString::to_string))
 }
 
-fn required_adapter_change(action: &UserAction) -> Option<Option<ClusterChange>> {
-    PORTABLE_ACTIONS.iter().find(|(words, _)| *words == action.row.words).map(|(_, change)| *change)
+fn spec_change_required_by_action(action: &UserAction) -> Option<Option<ClusterChange>> {
+    OPERATOR_INDEPENDENT_ACTIONS
+        .iter()
+        .find(|(words, _)| *words == action.row.words)
+        .map(|(_, change)| *change)
 }
 
 /// Removes the lines of `scenario` that the operator under test does not support. `adapter` describes that operator.
 ///
 /// # Errors
 /// Fails if an unsupported line cannot be removed, because the rest of the scenario depends on it.
-pub fn reduce_to_supported(
+pub fn remove_unsupported_lines(
     adapter: &Adapter,
     scenario: &Scenario,
 ) -> Result<SupportedScenario, UnsupportedScenarioLine> {
@@ -97,7 +100,7 @@ pub fn reduce_to_supported(
     let size = size.filter(|it| adapter.cannot.contains(it));
     let back = (is_unsupported(adapter, DOWNGRADE_FEATURE_NAME) && has_downgrade(scenario))
         .then(|| DOWNGRADE_FEATURE_NAME.to_owned());
-    if let Some(sentence) = first_non_portable_line(scenario).or(size).or(back) {
+    if let Some(sentence) = first_operator_specific_line(scenario).or(size).or(back) {
         return Err(UnsupportedScenarioLine(sentence));
     }
     let (mut scenario, mut undone, mut unjudged) = (scenario.clone(), Vec::new(), Vec::new());
@@ -141,7 +144,7 @@ pub fn reduce_to_supported(
 
 fn has_downgrade(scenario: &Scenario) -> bool {
     let versions = scenario.instructions().filter_map(|instruction| match instruction {
-        Instruction::Do(Action::User(action)) => action.version(),
+        Instruction::Do(Action::User(action)) => action.version_arg(),
         _ => None,
     });
     ![scenario.cluster.version].into_iter().chain(versions).is_sorted()
@@ -149,7 +152,7 @@ fn has_downgrade(scenario: &Scenario) -> bool {
 
 fn supports_action(adapter: &Adapter, action: &Action) -> bool {
     let lacks_template = |action: &UserAction| {
-        let change = required_adapter_change(action).flatten();
+        let change = spec_change_required_by_action(action).flatten();
         change.is_some_and(|change| !adapter.change.contains_key(&change))
     };
     match action {
@@ -185,7 +188,7 @@ fn replace_unsupported_check(adapter: &Adapter, expectation: &Expectation) -> Op
 
 pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<Instruction> {
     let longest = u64::try_from(expectation.max_duration().as_millis()).ok()?;
-    Span::from_millis(longest.min(MAX_SUBSTITUTE_WAIT_MS))
+    Span::from_millis(longest.min(SKIPPED_EXPECTATION_MAX_WAIT_MS))
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
@@ -205,11 +208,12 @@ fn starts_with_words(sentence: &str, words: &str) -> bool {
 
 /// Finds a likely typo in the adapter's list of unsupported lines: an entry that matches no valid scenario line.
 #[must_use]
-pub fn find_invalid_cannot_entry(adapter: &Adapter) -> Option<&str> {
+pub fn find_typo_in_unsupported_list(adapter: &Adapter) -> Option<&str> {
     let is_known = |words: &str| {
         let actions = actions::action_definitions().map(|row| row.words);
         let faults = faults::all_definitions().map(|row| row.words);
-        let sentences = actions.chain(faults).chain(aliases().map(|(_, alias)| alias));
+        let sentences =
+            actions.chain(faults).chain(current_and_older_patterns().map(|(_, alias)| alias));
         let features = [DOWNGRADE_FEATURE_NAME, DELETE_PVCS_FEATURE_NAME, RETAIN_PVCS_FEATURE_NAME];
         sentences.chain(features).chain(["expect <what>"]).any(|sentence| {
             let before_a_slot = sentence.split_once('<').map(|(fixed, _)| fixed);
@@ -230,13 +234,13 @@ mod tests {
         story: &str,
     ) -> Result<SupportedScenario, UnsupportedScenarioLine> {
         let adapter = Adapter::load(adapter.as_ref()).unwrap();
-        assert_eq!(find_invalid_cannot_entry(&adapter), None);
-        reduce_to_supported(&adapter, &library::find(story).unwrap().scenario)
+        assert_eq!(find_typo_in_unsupported_list(&adapter), None);
+        remove_unsupported_lines(&adapter, &library::find(story).unwrap().scenario)
     }
 
     #[test]
     fn portable_actions_are_valid_sentences() {
-        for (words, _) in PORTABLE_ACTIONS {
+        for (words, _) in OPERATOR_INDEPENDENT_ACTIONS {
             assert!(actions::action_definitions().any(|row| row.words == words), "{words}");
         }
     }

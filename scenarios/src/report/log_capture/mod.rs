@@ -32,7 +32,7 @@ const MAX_CAPTURED_ERRORS: usize = 20;
 
 /// A `tracing` layer that captures the operator's errors and plans.
 #[derive(Debug)]
-pub struct CaptureLayer;
+pub struct OperatorLogCaptureLayer;
 
 /// Returns the operator's error messages that were captured on this thread.
 #[must_use]
@@ -47,14 +47,14 @@ pub fn filtered_capture_layer<S>() -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    CaptureLayer.with_filter(ErrorAndPlanFilter)
+    OperatorLogCaptureLayer.with_filter(ErrorAndPlanFilter)
 }
 
 struct ErrorAndPlanFilter;
 
 fn is_captured(metadata: &Metadata<'_>) -> bool {
     metadata.target().starts_with("operator")
-        && (*metadata.level() == Level::ERROR || plans::is_planned_event(metadata))
+        && (*metadata.level() == Level::ERROR || plans::is_plan_log_event(metadata))
 }
 
 impl<S> Filter<S> for ErrorAndPlanFilter {
@@ -72,7 +72,7 @@ impl<S> Filter<S> for ErrorAndPlanFilter {
     }
 }
 
-impl<S: Subscriber> Layer<S> for CaptureLayer {
+impl<S: Subscriber> Layer<S> for OperatorLogCaptureLayer {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         if *event.metadata().level() != Level::ERROR {
             return plans::buffer_plan_event(event);

@@ -17,7 +17,7 @@ thread_local! {
 const MAX_BUFFERED_PLANS: usize = 4096;
 
 /// The API calls that each operator action makes, named as in [`CallCounts`](chaos::world::CallCounts).
-const CALLS_BY_ACTION: [(&str, &[&str]); 19] = [
+const API_CALLS_BY_OPERATOR_ACTION: [(&str, &[&str]); 19] = [
     ("AddLearner", &["MemberAdd"]),
     ("Promote", &["MemberPromote"]),
     ("MoveLeader", &["MoveLeader"]),
@@ -84,7 +84,7 @@ impl LoggedPlans {
 
 impl LoggedPlan {
     fn makes_call(&self, call: &str) -> bool {
-        let mut entries = CALLS_BY_ACTION.iter();
+        let mut entries = API_CALLS_BY_OPERATOR_ACTION.iter();
         entries
             .any(|(action, calls)| self.action.as_deref() == Some(action) && calls.contains(&call))
     }
@@ -104,7 +104,7 @@ pub fn take_logged_plans() -> LoggedPlans {
 }
 
 /// Whether this is the `planned` log event, judging by its fields.
-pub(super) fn is_planned_event(metadata: &Metadata<'_>) -> bool {
+pub(super) fn is_plan_log_event(metadata: &Metadata<'_>) -> bool {
     ["rule", "action", "waiting"].iter().all(|name| metadata.fields().field(name).is_some())
 }
 
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn every_action_of_the_operator_has_its_calls() {
-        assert_eq!(CALLS_BY_ACTION.map(|(action, _)| action), Action::NAMES);
+        assert_eq!(API_CALLS_BY_OPERATOR_ACTION.map(|(action, _)| action), Action::NAMES);
     }
 
     #[test]

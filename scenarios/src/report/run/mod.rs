@@ -8,5 +8,5 @@ mod snapshot;
 
 pub use event::{DiagramMarker, Episode, EventSink, MarkerKind, RunEvent, SoakProgress};
 pub use outcome::{RunOutcome, RunOutcomeWithTrace};
-pub use request::{EpisodeGenerator, RunRequest, SoakConfig, WorldKind};
+pub use request::{RunRequest, SoakConfig, SoakStepGenerator, WorldKind};
 pub use snapshot::{ClusterSnapshot, PodRole};

@@ -81,11 +81,11 @@ pub struct SoakConfig {
     /// The period that traffic rates refer to. If it is one minute, a rate of 5 means five requests per minute.
     pub per: Duration,
     pub report_every: Duration,
-    pub episodes: Arc<dyn EpisodeGenerator>,
+    pub episodes: Arc<dyn SoakStepGenerator>,
 }
 
 /// Generates the random scenario steps (episodes) of a soak run.
-pub trait EpisodeGenerator: fmt::Debug + Send + Sync {
+pub trait SoakStepGenerator: fmt::Debug + Send + Sync {
     /// Returns an endless sequence of generated scenario steps (episodes) for a soak run on `cluster`.
     fn of(&self, cluster: &Cluster) -> Box<dyn Iterator<Item = Step> + Send>;
 }

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long to keep polling an expectation that seems impossible to meet, before skipping it. The operator may still
 /// recommend a recovery. It does so only one minute after quorum loss, so this delay must be longer than that.
-const IMPOSSIBLE_CHECK_SKIP_DELAY: Duration = Duration::from_secs(150);
+const IMPOSSIBLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
@@ -60,7 +60,7 @@ impl ScenarioRun<'_> {
             Oracle::Converges => self.check_converges(expectation).await,
             Oracle::BackupSucceeds => self.check_backup_succeeds(expectation).await,
             Oracle::EditHasEffect(patch) => self.check_patch_has_effect(expectation, patch).await,
-            Oracle::SameAsNew => self.check_matches_new_cluster(expectation).await,
+            Oracle::SameAsNew => self.check_objects_match_fresh_cluster(expectation).await,
         }
     }
 
@@ -77,7 +77,9 @@ impl ScenarioRun<'_> {
             match progress(self).await? {
                 Done => return Ok(()),
                 DeadEnd(why)
-                    if now >= *dead_end_since.get_or_insert(now) + IMPOSSIBLE_CHECK_SKIP_DELAY =>
+                    if now
+                        >= *dead_end_since.get_or_insert(now)
+                            + IMPOSSIBLE_EXPECTATION_GRACE_PERIOD =>
                 {
                     let why = format!("the cluster cannot make progress because {why}");
                     self.record_skipped_line(expectation, &why);
@@ -126,7 +128,7 @@ impl ScenarioRun<'_> {
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
-                (true, _) => describe_stuck_operator(resource),
+                (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -144,7 +146,7 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> ExpectationProgress {
         self.find_unrecoverable_state(observed, resource)
-            .unwrap_or_else(|| describe_stuck_operator(resource))
+            .unwrap_or_else(|| waiting_on_stuck_operator(resource))
     }
 
     fn find_unrecoverable_state(
@@ -209,7 +211,7 @@ impl ScenarioRun<'_> {
             None => recorded().all(|it| it["name"] != pod.name.as_str() || it["learner"] == true),
         });
         let named = copies.iter().find(|pod| {
-            let mut members = self.user.members_with_data(pod).into_iter();
+            let mut members = self.user.member_ids_with_data(pod).into_iter();
             has_no_voter
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
@@ -232,7 +234,7 @@ impl ScenarioRun<'_> {
                      reason {reason}"
                 )),
                 (None, Ok(())) if is_ready => Done,
-                (None, _) if is_blocked_by_missing_store(&run.oracles.object) => DeadEnd(
+                (None, _) if is_version_change_missing_backup_store(&run.oracles.object) => DeadEnd(
                     "changing the etcd version requires a backup, and spec.backup.store names a \
                      store that does not exist in the simulator"
                         .to_owned(),
@@ -276,7 +278,7 @@ impl ScenarioRun<'_> {
         &mut self,
         cluster: &Value,
     ) -> Result<FlattenedObjects, RunFailure> {
-        self.with_api_retries(async |user, _| user.read_object_settings(cluster).await).await
+        self.with_api_retries(async |user, _| user.read_owned_object_fields(cluster).await).await
     }
 
     /// Reads everything that a spec edit can change. A larger `storage.size` may change nothing but the PVCs.
@@ -314,7 +316,7 @@ impl ScenarioRun<'_> {
         .await
     }
 
-    async fn check_matches_new_cluster(&mut self, expectation: &Expectation) -> StepResult {
+    async fn check_objects_match_fresh_cluster(&mut self, expectation: &Expectation) -> StepResult {
         let (edited, name) =
             (self.oracles.object.clone(), second_cluster_name(&self.scenario.cluster.name));
         let mut spec = edited["spec"].clone();
@@ -367,7 +369,7 @@ fn skips_a_minor_release(object: &Value) -> bool {
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
-fn is_blocked_by_missing_store(cluster: &Value) -> bool {
+fn is_version_change_missing_backup_store(cluster: &Value) -> bool {
     cluster["spec"]["backup"]["store"].is_object()
         && !INPUT_TABLE.has_reachable_store(&cluster["spec"])
         && spec_and_status_minor_versions(cluster)
@@ -378,7 +380,7 @@ fn is_blocked_by_missing_store(cluster: &Value) -> bool {
 ///
 /// The text includes only the reason of the `Degraded` or `Progressing` condition, not its message. Failures with the
 /// same cause therefore have the same text.
-fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
+fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     let reason = reason.unwrap_or("none");

@@ -24,7 +24,7 @@ use crate::{
     scenario::{
         UserAction,
         actions::{
-            DataEffect, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE,
+            DataEffect, external::DELETE_EXTERNAL_MEMBERS, generic::ANNOTATE_CLUSTER,
             manual_changes::DELETE_PVCS,
         },
     },
@@ -35,7 +35,7 @@ impl ScenarioRun<'_> {
     pub(super) async fn try_user_action(&mut self, action: &UserAction) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
         self.user.require_simulated_kubernetes("run a scenario that is marked `unscripted`")?;
-        if action.is_kind(&ANNOTATE) {
+        if action.is_kind(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();
             let typed = RecommendedCommand::Annotate { key: key.to_owned(), value: value.clone() };
@@ -107,7 +107,7 @@ impl ScenarioRun<'_> {
         if is_serving && is_there && can_resume {
             // After a quorum recovery, etcd reuses the revisions of lost writes.
             self.highest_revision = 0;
-            self.start_new_history();
+            self.start_traffic_with_empty_history();
         }
         Ok(violations)
     }
@@ -117,7 +117,7 @@ impl ScenarioRun<'_> {
     pub(super) async fn run_recommended_command(&mut self) -> StepResult {
         let resource = self.last.as_ref().and_then(|observed| observed.resource.as_ref());
         let Some(resource) = resource else { return Ok(()) };
-        let Some(due) = self.user.take_due_advice(resource) else { return Ok(()) };
+        let Some(due) = self.user.take_due_recommended_command(resource) else { return Ok(()) };
         let is_current = self.is_recommended_by_status(&due);
         match &due {
             RecommendedCommand::Annotate { key, value } => {
@@ -125,16 +125,17 @@ impl ScenarioRun<'_> {
                     return Ok(());
                 }
                 let value = self.expand_placeholders(value).await?;
-                let command = self.log_followed_advice(format!("annotate {key}={value}"));
-                let prepare =
-                    async |user: &User, _: &Cluster| user.prepare_external_members(key).await;
+                let command = self.log_recommended_command(format!("annotate {key}={value}"));
+                let prepare = async |user: &User, _: &Cluster| {
+                    user.prepare_external_members_for_approval(key).await
+                };
                 self.try_action_or_record_skip(&command, prepare).await?;
                 self.annotate_and_track_request(key, &value, is_current).await
             }
             RecommendedCommand::Delete(objects) => {
                 self.record_data_destroyed();
                 for (kind, name) in objects {
-                    let command = self.log_followed_advice(format!("delete {kind} {name}"));
+                    let command = self.log_recommended_command(format!("delete {kind} {name}"));
                     let delete =
                         async |user: &User, _: &Cluster| user.delete_object(kind, name).await;
                     self.try_action_or_record_skip(&command, delete).await?;
@@ -160,7 +161,7 @@ impl ScenarioRun<'_> {
         self.last.iter().flat_map(|observed| &observed.backups).any(|it| it.content.is_some())
     }
 
-    fn log_followed_advice(&mut self, command: String) -> String {
+    fn log_recommended_command(&mut self, command: String) -> String {
         let what = format!("follows the advice in the status to {command}");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
         self.emit_marker(MarkerKind::User, what, None);
@@ -180,9 +181,9 @@ impl ScenarioRun<'_> {
         match definition.damage {
             Some(DamageKind::StoreObject) => {
                 self.oracles.has_lost_backup |= fault.duration().is_none();
-                self.oracles.requests.clear_min_revisions();
+                self.oracles.requests.clear_min_surviving_revisions();
             }
-            Some(DamageKind::Schema) => self.oracles.spec.record_crd_pruning(),
+            Some(DamageKind::Schema) => self.oracles.spec.record_old_crd_installed(),
             _ => {}
         }
     }

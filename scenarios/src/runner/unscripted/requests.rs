@@ -88,9 +88,8 @@ impl ScenarioRun<'_> {
                 revision: it.highest,
                 because: "the backup store had data up to revision",
             }),
-            to => {
-                self.min_revision_for_restore_to(to.as_i64().or_else(|| to.as_str()?.parse().ok()))
-            }
+            to => self
+                .min_revision_for_restore_target(to.as_i64().or_else(|| to.as_str()?.parse().ok())),
         };
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
@@ -133,7 +132,7 @@ impl ScenarioRun<'_> {
     ) -> Result<Option<MinSurvivingRevision>, RunFailure> {
         let target = annotation_value.split('/').nth(1).unwrap_or_default();
         if let Some(revision) = target.strip_prefix('@') {
-            return Ok(self.min_revision_for_restore_to(revision.parse().ok()));
+            return Ok(self.min_revision_for_restore_target(revision.parse().ok()));
         }
         let backups = self
             .with_api_retries(async |user, cluster| user.completed_backups(&cluster.name).await);
@@ -141,14 +140,18 @@ impl ScenarioRun<'_> {
             it["metadata"]["name"] == target
                 && it["status"]["clusterID"] == self.oracles.lineage.cluster_id.as_str()
         });
-        Ok(self
-            .min_revision_for_restore_to(backup.and_then(|it| it["status"]["revision"].as_i64())))
+        Ok(self.min_revision_for_restore_target(
+            backup.and_then(|it| it["status"]["revision"].as_i64()),
+        ))
     }
 
     /// Returns the target `revision` of a restore as the revision up to which all writes must survive.
     ///
     /// Returns `None` after a quorum recovery, because etcd then reuses revision numbers for different writes.
-    fn min_revision_for_restore_to(&self, revision: Option<i64>) -> Option<MinSurvivingRevision> {
+    fn min_revision_for_restore_target(
+        &self,
+        revision: Option<i64>,
+    ) -> Option<MinSurvivingRevision> {
         let revision = revision.filter(|_| self.oracles.lineage.recoveries == 0)?;
         Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
     }

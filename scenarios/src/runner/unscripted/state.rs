@@ -15,11 +15,11 @@ use crate::oracles::{
 };
 
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
-const RECENT_WRITE_PERIOD: Duration = Duration::from_secs(3);
+const RECENT_WRITE_MAX_AGE: Duration = Duration::from_secs(3);
 
 /// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The value comes from the
 /// operator's documentation.
-const BLOCKED_RESTORE_GRACE_PERIOD: Duration = Duration::from_secs(10 * 60);
+const PENDING_RESTORE_START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
 pub(in crate::runner) struct OracleState {
@@ -56,12 +56,12 @@ impl OracleState {
 
     pub(super) fn record_data_damage(&mut self) {
         self.is_damaged = true;
-        self.requests.clear_min_revisions();
+        self.requests.clear_min_surviving_revisions();
     }
 
-    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_PERIOD`].
+    /// Whether the cluster has acknowledged a write within [`RECENT_WRITE_MAX_AGE`].
     pub(super) fn has_recent_acknowledged_write(&self, now: Duration) -> bool {
-        self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_PERIOD > now)
+        self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_MAX_AGE > now)
     }
 
     /// Whether the operator has rejected the requested restore, which must then never start.
@@ -80,7 +80,7 @@ impl OracleState {
         let is_ahead = |to: i64| observed.member_statuses().all(|it| it.revision < to);
         let is_future = target.parse().is_ok_and(is_ahead)
             || target.parse().is_ok_and(|to: Timestamp| to > now);
-        let grace = if is_future { Duration::ZERO } else { BLOCKED_RESTORE_GRACE_PERIOD };
+        let grace = if is_future { Duration::ZERO } else { PENDING_RESTORE_START_TIMEOUT };
         observed.at >= *self.restore_deadline.get_or_insert(observed.at + grace)
     }
 
@@ -119,7 +119,7 @@ impl OracleState {
         let is_settled = resource.is_some_and(|it| observed.check_converged(it.wanted).is_ok());
         let has_served_since = observed
             .destroyed
-            .is_none_or(|at| self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_PERIOD));
+            .is_none_or(|at| self.last_acked_write_sent_at() > Some(at + RECENT_WRITE_MAX_AGE));
         if is_settled
             && has_served_since
             && self.has_recent_acknowledged_write(observed.at)

@@ -34,7 +34,7 @@ pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     meaning: "the user recreates the deleted cluster from the same manifest as last time. If \
         that manifest requests a restore, the restore is requested again",
     tell: |state, _| {
-        let is_first = state.require_no_cluster().is_ok() && !state.was_created();
+        let is_first = state.require_no_cluster().is_ok() && !state.was_cluster_ever_created();
         if is_first { state.require_cluster().map(drop) } else { state.create_cluster() }
     },
     data: DataEffect::BeginsAgain,
@@ -46,16 +46,16 @@ pub static SCALE: ActionDefinition = ActionDefinition {
     words: "scale to <size>",
     meaning: "the user sets the number of members",
     tell: |state, it| match state.require_cluster()? {
-        now if now == it.number() => Err(format!("the desired cluster size is already {now}")),
+        now if now == it.number_arg() => Err(format!("the desired cluster size is already {now}")),
         now => {
             // Scaling up from zero rejoins the external members, which kept running.
             state.guest |= now == 0 && state.elsewhere > Some(0);
-            state.resize(it.number());
+            state.resize(it.number_arg());
             Ok(())
         }
     },
     data: DataEffect::Moves,
-    act: |user, cluster, it| Box::pin(user.scale(&cluster.name, it.number())),
+    act: |user, cluster, it| Box::pin(user.scale(&cluster.name, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
@@ -64,11 +64,11 @@ pub static UPGRADE: ActionDefinition = ActionDefinition {
     meaning: "the user sets the etcd version",
     tell: |state, it| {
         state.require_cluster()?;
-        state.version = it.version().unwrap_or(state.version);
+        state.version = it.version_arg().unwrap_or(state.version);
         Ok(())
     },
     act: |user, cluster, it| {
-        let version = it.version().map(|version| version.to_string());
+        let version = it.version_arg().map(|version| version.to_string());
         Box::pin(user.change_spec(cluster, it, json!({"version": version})))
     },
     ..ACTION_DEFAULTS
@@ -78,7 +78,7 @@ pub static LIMIT_MEMORY: ActionDefinition = ActionDefinition {
     words: "limit memory to <mebibytes> MiB",
     meaning: "the user limits the memory of each member",
     act: |user, cluster, it| {
-        let limits = json!({"memory": format!("{}Mi", it.number())});
+        let limits = json!({"memory": format!("{}Mi", it.number_arg())});
         Box::pin(user.change_spec(cluster, it, json!({"resources": {"limits": limits}})))
     },
     ..ACTION_DEFAULTS
@@ -89,11 +89,11 @@ pub static GROW_VOLUMES: ActionDefinition = ActionDefinition {
     meaning: "the user sets the size of the members' volumes",
     tell: |state, it| {
         state.require_cluster()?;
-        state.volume = it.number();
+        state.volume = it.number_arg();
         Ok(())
     },
     act: |user, cluster, it| {
-        let size = format!("{}Gi", it.number());
+        let size = format!("{}Gi", it.number_arg());
         Box::pin(user.change_spec(cluster, it, json!({"storage": {"size": size}})))
     },
     ..ACTION_DEFAULTS

@@ -149,7 +149,7 @@ pub static APPROVE_RECOVERY: ActionDefinition = ActionDefinition {
     also: Some("approve the recovery"),
     meaning: "the user runs the `kubectl annotate` command that a status condition asks for, \
         such as the command that approves a recovery from quorum loss",
-    act: |user, cluster, _| Box::pin(user.set_requested_approval(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.approve_operator_request(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
@@ -181,7 +181,7 @@ static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
 pub static FILL_DATABASE: ActionDefinition = ActionDefinition {
     words: "fill the database with <mebibytes> MiB",
     meaning: "clients write this much data, which a new or lagging member must then copy",
-    act: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number())),
+    act: |user, cluster, it| Box::pin(user.fill_database(&cluster.name, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 

@@ -4,8 +4,8 @@ use super::{ACTION_DEFAULTS, ActionDefinition, DataEffect};
 use crate::{client::second_cluster_name, scenario::state::require_or_error};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
-    &CREATE_USER_OBJECT,
-    &DELETE_USER_OBJECT,
+    &CREATE_UNMANAGED_OBJECT,
+    &DELETE_UNMANAGED_OBJECT,
     &CREATE_ETCD_USER,
     &DELETE_ETCD_USER,
     &INSTALL_ISSUER,
@@ -16,34 +16,35 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &SCALE_SECOND_CLUSTER,
     &RUN_EXTERNAL_CLUSTER,
     &JOIN_EXTERNAL_CLUSTER,
-    &APPROVE_EXTERNAL_REMOVAL,
+    &APPROVE_EXTERNAL_MEMBER_REMOVAL,
     &ADD_EXTERNAL_MEMBERS,
     &DELETE_EXTERNAL_MEMBERS,
 ];
 
-pub static CREATE_USER_OBJECT: ActionDefinition = ActionDefinition {
+pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
     meaning: "the user creates an object that the operator does not own. Two kinds also \
         restrict the namespace: a ResourceQuota requires a memory limit on every pod, and a \
         LimitRange requires at least 5 GiB per PVC",
     tell: |state, it| {
-        if let Some(own) = it.user_object() {
+        if let Some(own) = it.user_owned_object_arg() {
             let why = format!("a {own} already exists at this point");
             require_or_error(!state.own.contains(&own), &why)?;
             state.own.push(own);
         }
         Ok(())
     },
-    act: |user, _, it| Box::pin(user.create_user_object(it.user_object())),
+    act: |user, _, it| Box::pin(user.create_user_object(it.user_owned_object_arg())),
     ..ACTION_DEFAULTS
 };
 
-pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
+pub static DELETE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "delete the <kind> named <name>",
     meaning: "the user deletes an object that was created with `a KIND named NAME exists`",
     tell: |state, it| {
-        let found = state.own.iter().position(|own| it.user_object().as_ref() == Some(own));
-        let own = it.user_object().map_or_else(String::new, |own| own.to_string());
+        let found =
+            state.own.iter().position(|own| it.user_owned_object_arg().as_ref() == Some(own));
+        let own = it.user_owned_object_arg().map_or_else(String::new, |own| own.to_string());
         let why = || {
             format!(
                 "the scenario has no {own} to delete at this point: add `a {own} \
@@ -53,7 +54,7 @@ pub static DELETE_USER_OBJECT: ActionDefinition = ActionDefinition {
         state.own.remove(found.ok_or_else(why)?);
         Ok(())
     },
-    act: |user, _, it| Box::pin(user.delete_user_object(it.user_object())),
+    act: |user, _, it| Box::pin(user.delete_user_object(it.user_owned_object_arg())),
     ..ACTION_DEFAULTS
 };
 
@@ -132,10 +133,10 @@ pub static CREATE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         let why = "the second cluster already exists at this point";
         require_or_error(state.beside.is_none(), why)?;
-        state.beside = Some(it.number());
+        state.beside = Some(it.number_arg());
         Ok(())
     },
-    act: |user, cluster, it| Box::pin(user.create_second_cluster(cluster, it.number())),
+    act: |user, cluster, it| Box::pin(user.create_second_cluster(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
@@ -143,16 +144,18 @@ pub static SCALE_SECOND_CLUSTER: ActionDefinition = ActionDefinition {
     words: "scale the second cluster to <size>",
     meaning: "the user sets the size of the second EtcdCluster",
     tell: |state, it| match state.require_second_cluster()? {
-        now if now == it.number() => {
+        now if now == it.number_arg() => {
             Err(format!("the desired size of the second cluster is already {now}"))
         }
         _ => {
-            state.beside = Some(it.number());
+            state.beside = Some(it.number_arg());
             Ok(())
         }
     },
     act: |user, cluster, it| {
-        Box::pin(async move { user.scale(&second_cluster_name(&cluster.name), it.number()).await })
+        Box::pin(
+            async move { user.scale(&second_cluster_name(&cluster.name), it.number_arg()).await },
+        )
     },
     ..ACTION_DEFAULTS
 };
@@ -166,11 +169,11 @@ pub static RUN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.require_no_cluster()?;
         require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
-        state.elsewhere = Some(it.number());
+        state.elsewhere = Some(it.number_arg());
         Ok(())
     },
     data: DataEffect::Begins,
-    act: |user, cluster, it| Box::pin(user.start_external_cluster(cluster, it.number())),
+    act: |user, cluster, it| Box::pin(user.start_external_cluster(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
@@ -190,7 +193,7 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
+pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition {
     words: "remove the external members",
     meaning: "the user orphans the external members' pods, so that nothing recreates them, then \
         approves the removal of those members from etcd",
@@ -204,7 +207,7 @@ pub static APPROVE_EXTERNAL_REMOVAL: ActionDefinition = ActionDefinition {
         state.awaits_signer |= state.has_external_tls;
         Ok(())
     },
-    act: |user, cluster, _| Box::pin(user.remove_external_members(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.approve_external_member_removal(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 
@@ -215,10 +218,10 @@ pub static ADD_EXTERNAL_MEMBERS: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.require_cluster()?;
         require_or_error(state.elsewhere.is_none(), EXTERNAL_MEMBERS_EXIST_ERROR)?;
-        state.elsewhere = Some(it.number());
+        state.elsewhere = Some(it.number_arg());
         Ok(())
     },
-    act: |user, cluster, it| Box::pin(user.add_external_members(cluster, it.number())),
+    act: |user, cluster, it| Box::pin(user.add_external_members(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 

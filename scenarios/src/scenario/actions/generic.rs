@@ -16,13 +16,13 @@ use crate::{
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CREATE_WITH_SPEC,
     &PATCH_SPEC,
-    &ANNOTATE,
+    &ANNOTATE_CLUSTER,
     &ANNOTATE_POD,
     &REMOVE_ANNOTATION,
     &APPLY_MANIFEST,
     &FOLLOW_ALL_STATUS_ADVICE,
-    &FOLLOW_URGENT_ADVICE,
-    &IGNORE_ADVICE,
+    &FOLLOW_URGENT_STATUS_ADVICE,
+    &IGNORE_STATUS_ADVICE,
     &RERUN_LAST_ADVISED_COMMAND,
 ];
 
@@ -33,7 +33,7 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
     tell: |state, it| {
         state.create_cluster()?;
         state.guest |= json_path::get(it.yaml_argument().value(), "bootstrap.join").is_some();
-        validate_and_track_patch(state, it)
+        validate_patch_and_record_size(state, it)
     },
     data: DataEffect::Begins,
     act: |user, cluster, it| Box::pin(user.create_patched_cluster(cluster, it.yaml_argument())),
@@ -43,13 +43,16 @@ pub(crate) static CREATE_WITH_SPEC: ActionDefinition = ActionDefinition {
 pub(crate) static PATCH_SPEC: ActionDefinition = ActionDefinition {
     words: "patch the spec with <yaml>",
     meaning: "the user sends a merge patch for the spec, in which `null` removes a field",
-    tell: validate_and_track_patch,
+    tell: validate_patch_and_record_size,
     data: DataEffect::Moves,
     act: |user, cluster, it| Box::pin(user.patch_spec(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_and_track_patch(state: &mut ScenarioState, action: &UserAction) -> Result<(), String> {
+fn validate_patch_and_record_size(
+    state: &mut ScenarioState,
+    action: &UserAction,
+) -> Result<(), String> {
     state.require_cluster()?;
     let why = "this YAML is merged into the spec, so leave out the `spec` key. Write `{size: 3}`, \
         not `{spec: {size: 3}}`";
@@ -66,7 +69,7 @@ fn update_size_from_spec(state: &mut ScenarioState, spec: &Value) {
     }
 }
 
-pub(crate) static ANNOTATE: ActionDefinition = ActionDefinition {
+pub(crate) static ANNOTATE_CLUSTER: ActionDefinition = ActionDefinition {
     words: "set the annotation <key> to <value>",
     meaning: "the user annotates the EtcdCluster. Placeholders in VALUE are filled in at run \
         time: for example, ${clusterID} becomes the value of `status.clusterID`",
@@ -84,7 +87,7 @@ pub(crate) static ANNOTATE_POD: ActionDefinition = ActionDefinition {
     meaning: "the user annotates the member pod that has this ordinal",
     act: |user, cluster, it| {
         let (key, value) = (it.annotation_key(), it.annotation_value());
-        Box::pin(user.annotate_pod(&cluster.name, it.number(), key, value))
+        Box::pin(user.annotate_pod(&cluster.name, it.number_arg(), key, value))
     },
     ..ACTION_DEFAULTS
 };
@@ -102,12 +105,12 @@ pub(crate) static APPLY_MANIFEST: ActionDefinition = ActionDefinition {
     words: "apply <yaml>",
     meaning: "the user applies this manifest, as with `kubectl apply --server-side \
         --force-conflicts`. The object can be of any kind",
-    tell: validate_and_track_manifest,
+    tell: validate_manifest_and_record_size,
     act: |user, cluster, it| Box::pin(user.apply_manifest(&cluster.name, it.yaml_argument())),
     ..ACTION_DEFAULTS
 };
 
-fn validate_and_track_manifest(
+fn validate_manifest_and_record_size(
     state: &mut ScenarioState,
     action: &UserAction,
 ) -> Result<(), String> {
@@ -132,7 +135,7 @@ fn validate_and_track_manifest(
 /// These actions are valid only in `unscripted` scenarios. A recommended command can discard data at any time, and
 /// other scenarios do not tolerate that loss.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
-    ActionDefinition { tell: |state, _| state.require_unscripted(), ..ACTION_DEFAULTS };
+    ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow all advice after <duration>",
@@ -141,12 +144,12 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
-        Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
 };
 
-pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
+pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
     meaning: "from now on, the user runs the commands that status conditions recommend, each \
         after this delay. Unlike with `follow all advice`, the user does not approve restarts, so \
@@ -154,16 +157,16 @@ pub(crate) static FOLLOW_URGENT_ADVICE: ActionDefinition = ActionDefinition {
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
-        Box::pin(user.update_advice_state(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
     },
     ..ADVICE_ACTION_DEFAULTS
 };
 
-pub(crate) static IGNORE_ADVICE: ActionDefinition = ActionDefinition {
+pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "from now on the user ignores the commands that status conditions recommend (the \
          default)",
-    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.set_policy(None))),
+    act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.set_policy(None))),
     ..ADVICE_ACTION_DEFAULTS
 };
 
@@ -171,6 +174,6 @@ pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinitio
     words: "rerun the last advised command",
     meaning: "the user repeats the last command that a status condition recommended, even if it is \
          no longer recommended",
-    act: |user, _, _| Box::pin(user.update_advice_state(|reader| reader.repeat_last_command())),
+    act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.repeat_last_command())),
     ..ADVICE_ACTION_DEFAULTS
 };

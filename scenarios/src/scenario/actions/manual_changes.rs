@@ -7,8 +7,8 @@ use crate::client::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL
 use crate::scenario::state::require_or_error;
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
-    &FORCE_APPLY_ORIGINAL,
-    &FORCE_APPLY_INVALID,
+    &FORCE_APPLY_ORIGINAL_MANIFEST,
+    &FORCE_APPLY_INVALID_MANIFEST,
     &RECREATE_BACKUP_OBJECTS,
     &SET_POD_QUOTA,
     &REMOVE_POD_QUOTA,
@@ -18,7 +18,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
         is_manual_edit: true,
         meaning: "the user scales the StatefulSet directly, bypassing the EtcdCluster",
         act: |user, cluster, it| {
-            let replicas = json!({"spec": {"replicas": it.number()}});
+            let replicas = json!({"spec": {"replicas": it.number_arg()}});
             Box::pin(user.edit_owned_objects(cluster, it, STATEFUL_SETS, Some(replicas)))
         },
         ..ACTION_DEFAULTS
@@ -83,7 +83,7 @@ pub static DELETE_CA_SECRET: ActionDefinition = ActionDefinition {
     ..super::external::CA_ACTION_DEFAULTS
 };
 
-pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
+pub static FORCE_APPLY_ORIGINAL_MANIFEST: ActionDefinition = ActionDefinition {
     words: "force-apply the original manifest",
     meaning: "the user reapplies the original EtcdCluster manifest. If the API server rejects the \
         update, the EtcdCluster is deleted and recreated, as with `kubectl apply --force`",
@@ -93,11 +93,11 @@ pub static FORCE_APPLY_ORIGINAL: ActionDefinition = ActionDefinition {
         Ok(())
     },
     data: DataEffect::Moves,
-    act: |user, cluster, _| Box::pin(user.force_apply_original(cluster)),
+    act: |user, cluster, _| Box::pin(user.force_apply_original_manifest(cluster)),
     ..ACTION_DEFAULTS
 };
 
-pub static FORCE_APPLY_INVALID: ActionDefinition = ActionDefinition {
+pub static FORCE_APPLY_INVALID_MANIFEST: ActionDefinition = ActionDefinition {
     words: "force-apply an invalid manifest",
     meaning: "the user applies a manifest with an invalid etcd version. If the API server rejects \
         the update, the user deletes the EtcdCluster and tries to recreate it, as `kubectl apply \

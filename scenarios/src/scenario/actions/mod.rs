@@ -111,12 +111,15 @@ impl ActionDefinition {
     /// Returns the scenario instruction for this action. Use it only for an action that takes no arguments.
     #[must_use]
     pub fn to_instruction(&'static self) -> Instruction {
-        self.with_args([])
+        self.to_instruction_with_args([])
     }
 
     /// Returns the scenario instruction for this action, with `values` filling its placeholders in order.
     #[must_use]
-    pub fn with_args(&'static self, values: impl Into<Vec<SlotValue>>) -> Instruction {
+    pub fn to_instruction_with_args(
+        &'static self,
+        values: impl Into<Vec<SlotValue>>,
+    ) -> Instruction {
         Instruction::Do(Action::User(self.to_user_action(values)))
     }
 
@@ -134,7 +137,7 @@ impl UserAction {
 
     /// Returns the numeric argument, such as 5 in `scale to 5`, or 0 if the action takes none.
     #[must_use]
-    pub fn number(&self) -> u32 {
+    pub fn number_arg(&self) -> u32 {
         self.find_argument(|it| if let SlotValue::Number(it) = it { Some(*it) } else { None })
             .unwrap_or(0)
     }
@@ -146,7 +149,7 @@ impl UserAction {
     }
 
     #[must_use]
-    pub fn version(&self) -> Option<EtcdVersion> {
+    pub fn version_arg(&self) -> Option<EtcdVersion> {
         self.find_argument(|it| if let SlotValue::Version(it) = it { Some(*it) } else { None })
     }
 
@@ -173,7 +176,7 @@ impl UserAction {
     }
 
     #[must_use]
-    pub fn user_object(&self) -> Option<UserObject> {
+    pub fn user_owned_object_arg(&self) -> Option<UserObject> {
         match &self.values[..] {
             [SlotValue::Kind(kind), SlotValue::Text(name)] => {
                 Some(UserObject { kind: *kind, name: name.clone() })

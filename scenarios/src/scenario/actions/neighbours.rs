@@ -3,55 +3,55 @@
 use super::{ACTION_DEFAULTS, ActionDefinition};
 
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
-    &CREATE_BROKEN_NEIGHBOURS,
-    &CREATE_HUGE_SPEC_NEIGHBOUR,
-    &CREATE_NESTED_SPEC_NEIGHBOUR,
-    &CREATE_HANGING_NEIGHBOURS,
-    &CREATE_JOINING_NEIGHBOUR,
+    &CREATE_INVALID_NEIGHBOUR_CLUSTERS,
+    &CREATE_CLUSTER_WITH_HUGE_SPEC,
+    &CREATE_DEEPLY_NESTED_CLUSTER_SPEC,
+    &CREATE_CLUSTERS_WITH_HANGING_JOIN,
+    &ATTEMPT_JOIN_FROM_OTHER_NAMESPACE,
 ];
 
 /// Default fields for the actions that create another tenant's EtcdClusters. These actions do not require the cluster
 /// under test to exist.
-const NEIGHBOUR_ACTION_DEFAULTS: ActionDefinition =
+const OTHER_TENANT_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |_, _| Ok(()), ..ACTION_DEFAULTS };
 
-pub(crate) static CREATE_BROKEN_NEIGHBOURS: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_INVALID_NEIGHBOUR_CLUSTERS: ActionDefinition = ActionDefinition {
     words: "create broken neighbours",
     meaning: "creates three invalid EtcdClusters in another namespace: one with a bad size and \
         version, one with a malformed backup name (`?watch=true`), and one with a maintenance \
         window on a nonexistent date (31 June)",
     act: |user, cluster, _| Box::pin(user.create_broken_neighbours(cluster)),
-    ..NEIGHBOUR_ACTION_DEFAULTS
+    ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
-static CREATE_HUGE_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinition {
+static CREATE_CLUSTER_WITH_HUGE_SPEC: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a huge spec",
     meaning: "creates an EtcdCluster with a 1 MB spec in another namespace",
     act: |user, cluster, _| Box::pin(user.create_neighbour_with_large_spec(cluster)),
-    ..NEIGHBOUR_ACTION_DEFAULTS
+    ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
-pub(crate) static CREATE_NESTED_SPEC_NEIGHBOUR: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_DEEPLY_NESTED_CLUSTER_SPEC: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a deeply nested spec",
     meaning: "creates an EtcdCluster in another namespace, with a spec that is nested 125 levels \
          deep",
     act: |user, cluster, _| Box::pin(user.create_neighbour_with_nested_spec(cluster)),
-    ..NEIGHBOUR_ACTION_DEFAULTS
+    ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
-pub(crate) static CREATE_HANGING_NEIGHBOURS: ActionDefinition = ActionDefinition {
+pub(crate) static CREATE_CLUSTERS_WITH_HANGING_JOIN: ActionDefinition = ActionDefinition {
     words: "create a hanging neighbour <times> times",
     meaning: "creates this many EtcdClusters in another namespace. Each tries to join an etcd \
         endpoint that accepts connections but never answers",
-    act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number())),
-    ..NEIGHBOUR_ACTION_DEFAULTS
+    act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number_arg())),
+    ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
-pub(crate) static CREATE_JOINING_NEIGHBOUR: ActionDefinition = ActionDefinition {
+pub(crate) static ATTEMPT_JOIN_FROM_OTHER_NAMESPACE: ActionDefinition = ActionDefinition {
     words: "create a neighbour that joins the cluster",
     meaning: "another tenant creates an EtcdCluster in its own namespace, and points \
         `spec.bootstrap.join` at the cluster under test. This is an unauthorized attempt to add a \
         member",
-    act: |user, cluster, _| Box::pin(user.create_joining_neighbour(cluster)),
-    ..NEIGHBOUR_ACTION_DEFAULTS
+    act: |user, cluster, _| Box::pin(user.create_neighbour_joining_cluster(cluster)),
+    ..OTHER_TENANT_ACTION_DEFAULTS
 };

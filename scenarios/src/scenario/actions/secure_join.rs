@@ -6,7 +6,7 @@ use crate::scenario::state::{ScenarioState, require_or_error};
 pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &RUN_EXTERNAL_TLS_CLUSTER,
     &ENABLE_EXTERNAL_PASSWORD,
-    &WITHHOLD_PEER_CA_KEY,
+    &REMOVE_EXTERNAL_PEER_CA_KEY,
     &TRUST_CLUSTER_PEER_CA,
     &DELETE_JOIN_SETTINGS,
     &STOP_TRUSTING_EXTERNAL_CA,
@@ -29,7 +29,7 @@ pub(crate) static RUN_EXTERNAL_TLS_CLUSTER: ActionDefinition = ActionDefinition 
         (RUN_EXTERNAL_CLUSTER.tell)(state, it)
     },
     data: DataEffect::Begins,
-    act: |user, cluster, it| Box::pin(user.start_external_tls_cluster(cluster, it.number())),
+    act: |user, cluster, it| Box::pin(user.start_external_tls_cluster(cluster, it.number_arg())),
     ..ACTION_DEFAULTS
 };
 
@@ -44,16 +44,16 @@ pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition 
         let why = format!("there is no external cluster at this point: add `{first}` first");
         require_or_error(state.elsewhere > Some(0), &why)
     },
-    act: |user, _, _| Box::pin(user.enable_external_password()),
+    act: |user, _, _| Box::pin(user.enable_external_etcd_password_auth()),
     ..ACTION_DEFAULTS
 };
 
-pub(crate) static WITHHOLD_PEER_CA_KEY: ActionDefinition = ActionDefinition {
+pub(crate) static REMOVE_EXTERNAL_PEER_CA_KEY: ActionDefinition = ActionDefinition {
     words: "withhold the key of the external cluster's CA",
     meaning: "the user removes `peer-ca.key` from the Secret for joining the external cluster, so \
         the operator cannot sign peer certificates with that cluster's CA",
     tell: |state, _| require_external_tls(state),
-    act: |user, _, _| Box::pin(user.withhold_peer_ca_key()),
+    act: |user, _, _| Box::pin(user.remove_join_secret_ca_key()),
     ..ACTION_DEFAULTS
 };
 
@@ -74,7 +74,7 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     meaning: "the user removes `spec.bootstrap` and deletes the Secret that holds the \
          credentials for joining the external cluster",
     tell: |state, _| state.require_cluster().map(drop),
-    act: |user, cluster, _| Box::pin(user.delete_join_settings(&cluster.name)),
+    act: |user, cluster, _| Box::pin(user.delete_join_spec_and_secret(&cluster.name)),
     ..ACTION_DEFAULTS
 };
 

@@ -1,6 +1,6 @@
 //! The `expect` sentences. Each produces one [`Expectation`].
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
+use super::{FileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument};
 use crate::scenario::{
     Expectation, Oracle,
     slot::SlotValue::{self, Condition, Number, Span, Text, Truth, Yaml},
@@ -51,13 +51,17 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect nothing is left within <duration>",
         "the cluster and all its objects are deleted, including its volumes",
-        |values| only_duration_argument(values).map(|within| Expectation::NothingLeft { within }),
+        |values| {
+            extract_single_duration_argument(values)
+                .map(|within| Expectation::NothingLeft { within })
+        },
     ),
     expectation_with_args(
         "expect only volumes are left within <duration>",
         "the cluster and all its objects are deleted, except its volumes",
         |values| {
-            only_duration_argument(values).map(|within| Expectation::OnlyVolumesLeft { within })
+            extract_single_duration_argument(values)
+                .map(|within| Expectation::OnlyVolumesLeft { within })
         },
     ),
     expectation_with_args(
@@ -76,13 +80,15 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect a complete backup within <duration>",
         "the most recently requested backup is in the backup store",
-        |values| only_duration_argument(values).map(|within| Expectation::BackedUp { within }),
+        |values| {
+            extract_single_duration_argument(values).map(|within| Expectation::BackedUp { within })
+        },
     ),
     expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
         "the status message of the most recently requested EtcdBackup contains this text",
         |values| {
-            build_mentions_expectation(values, |text, within| Expectation::BackupNames {
+            build_status_text_expectation(values, |text, within| Expectation::BackupNames {
                 text,
                 within,
             })
@@ -91,19 +97,26 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect the cluster is restored within <duration>",
         "the latest backup has replaced the cluster's data, and clients are served again",
-        |values| only_duration_argument(values).map(|within| Expectation::Restored { within }),
+        |values| {
+            extract_single_duration_argument(values).map(|within| Expectation::Restored { within })
+        },
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
         "continuous backup has stored all writes made before the line `record a restore target`, \
          according to the EtcdCluster status",
-        |values| only_duration_argument(values).map(|within| Expectation::MomentStored { within }),
+        |values| {
+            extract_single_duration_argument(values)
+                .map(|within| Expectation::MomentStored { within })
+        },
     ),
     expectation_with_args(
         "expect a drill passes within <duration>",
         "the EtcdCluster status reports that another drill (a scheduled test restore of a backup) \
          has succeeded. DURATION must be at least one minute longer than the time between drills",
-        |values| only_duration_argument(values).map(|within| Expectation::Drilled { within }),
+        |values| {
+            extract_single_duration_argument(values).map(|within| Expectation::Drilled { within })
+        },
     ),
     expectation_with_args(
         "expect the EtcdUser can access only its keys within <duration>",
@@ -119,7 +132,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "expect the status mentions <title> within <duration>",
         "the reason or message of a status condition contains this text",
         |values| {
-            build_mentions_expectation(values, |text, within| Expectation::StatusNames {
+            build_status_text_expectation(values, |text, within| Expectation::StatusNames {
                 text,
                 within,
             })
@@ -128,7 +141,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     expectation_with_args(
         "expect no write stalled longer than <duration>",
         "in this step, clients never went longer than this without an acknowledged write",
-        |values| only_duration_argument(values).map(|longest| Expectation::NoStall { longest }),
+        |values| {
+            extract_single_duration_argument(values).map(|longest| Expectation::NoStall { longest })
+        },
     ),
     expectation_with_args(
         "expect at most <count> failed requests|request",
@@ -230,7 +245,7 @@ const fn expectation_with_args(
 }
 
 fn build_oracle_expectation(oracle: Oracle, values: &[SlotValue]) -> Option<Expectation> {
-    only_duration_argument(values).map(|within| Expectation::Oracle { oracle, within })
+    extract_single_duration_argument(values).map(|within| Expectation::Oracle { oracle, within })
 }
 
 fn build_member_count_expectation(
@@ -246,11 +261,11 @@ fn parse_condition(values: &[SlotValue]) -> Option<Expectation> {
 }
 
 fn parse_etcd_user_access(values: &[SlotValue], has_access: bool) -> Option<Expectation> {
-    only_duration_argument(values)
+    extract_single_duration_argument(values)
         .map(|within| Expectation::Tenant { admitted: has_access, within })
 }
 
-fn build_mentions_expectation(
+fn build_status_text_expectation(
     values: &[SlotValue],
     build: fn(String, chaos::Span) -> Expectation,
 ) -> Option<Expectation> {

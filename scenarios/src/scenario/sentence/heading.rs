@@ -5,7 +5,7 @@
 
 use simulator::kubernetes::control_plane::VolumeTopology;
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
+use super::{FileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument};
 use crate::scenario::{
     Cluster, EnvironmentSetting, Span, Traffic, VolumeRetention, kubernetes_setup,
     slot::SlotValue::{self, Number, Seed, Text, Version},
@@ -39,13 +39,13 @@ pub(super) static SENTENCES: &[Sentence] = &[
         "inject the bug <name>",
         "injects this deliberate bug into the operator. To list the bug names, run `scenarios \
          planted`",
-        |values| only_text_argument(values).map(Statement::Planted),
+        |values| extract_single_text_argument(values).map(Statement::Planted),
     ),
     header_line_with_args(
         "known to fail : <title>",
         "marks the scenario as expected to fail, so a failure is tolerated and a pass is an \
          error. TITLE says where the bug is tracked",
-        |values| only_text_argument(values).map(Statement::Known),
+        |values| extract_single_text_argument(values).map(Statement::Known),
     ),
     header_line_without_args(
         "unscripted",
@@ -83,13 +83,13 @@ pub(super) static SENTENCES: &[Sentence] = &[
         Statement::ControlPlane,
     ),
     header_line_without_args(
-        kubernetes_setup::MESH_SENTENCE,
+        kubernetes_setup::SERVICE_MESH_SENTENCE,
         "injects a sidecar container into new pods. Like an Istio or Linkerd proxy, the sidecar \
          never exits by itself",
         Statement::Mesh,
     ),
     header_line_without_args(
-        kubernetes_setup::OWNED_PODS_ONLY_SENTENCE,
+        kubernetes_setup::REJECT_OWNERLESS_PODS_SENTENCE,
         "adds a Kyverno-style admission policy that rejects pods without an ownerReference. \
          StatefulSet pods have one, so they are admitted",
         Statement::OwnedPodsOnly,
@@ -179,10 +179,10 @@ fn parse_duration_setting(
     values: &[SlotValue],
     to_setting: fn(Span) -> EnvironmentSetting,
 ) -> Option<Statement> {
-    only_duration_argument(values).map(to_setting).map(Statement::Environment)
+    extract_single_duration_argument(values).map(to_setting).map(Statement::Environment)
 }
 
-fn only_text_argument(values: &[SlotValue]) -> Option<String> {
+fn extract_single_text_argument(values: &[SlotValue]) -> Option<String> {
     if let [Text(text)] = values { Some(text.clone()) } else { None }
 }
 

@@ -14,8 +14,8 @@ use chaos::faults::Fault;
 use simulator::kubernetes::control_plane::VolumeTopology;
 
 use super::{
-    Action, Cluster, EnvironmentSetting, Expectation, Span, Traffic, actions, aliases::aliases,
-    slot::SlotValue,
+    Action, Cluster, EnvironmentSetting, Expectation, Span, Traffic, actions,
+    aliases::current_and_older_patterns, slot::SlotValue,
 };
 pub use crate::compat::scenario_sentence::*;
 
@@ -128,7 +128,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
 
 /// The older wordings that the parser still accepts. Each is paired with the pattern that replaced it.
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
-    let sentences = aliases().filter_map(|(form, alias)| {
+    let sentences = current_and_older_patterns().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
         let meaning = "alias of the sentence above, still accepted for older scenario files";
         Some((form, Sentence::new(alias, places, meaning, make.clone())))
@@ -154,7 +154,7 @@ pub(super) fn canonical_sentences() -> impl Iterator<Item = &'static Sentence> {
     written.chain(faults::sentences()).chain([&FINALLY_SENTENCE])
 }
 
-fn only_duration_argument(values: &[SlotValue]) -> Option<Span> {
+fn extract_single_duration_argument(values: &[SlotValue]) -> Option<Span> {
     if let [SlotValue::Span(span)] = values { Some(*span) } else { None }
 }
 

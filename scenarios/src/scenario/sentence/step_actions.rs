@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use chaos::{faults::ScheduledFault, targeting::FaultTrigger};
 
-use super::{FileSection, Sentence, Statement, StatementBuilder, only_duration_argument};
+use super::{FileSection, Sentence, Statement, StatementBuilder, extract_single_duration_argument};
 use crate::scenario::{
     Action, actions,
-    actions::{action_definitions, external::CREATE_USER_OBJECT},
+    actions::{action_definitions, external::CREATE_UNMANAGED_OBJECT},
     slot::SlotValue::{self, Fault, Number, Span, Text},
 };
 
@@ -23,13 +23,17 @@ static SENTENCES: &[Sentence] = &[
         "wait <duration>",
         &[FileSection::Step],
         "waits for the duration",
-        StatementBuilder::Action(|values| only_duration_argument(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| {
+            extract_single_duration_argument(values).map(Action::Wait)
+        }),
     ),
     Sentence::new(
         "wait for <duration>",
         &[FileSection::Step],
         "same as `wait DURATION`",
-        StatementBuilder::Action(|values| only_duration_argument(values).map(Action::Wait)),
+        StatementBuilder::Action(|values| {
+            extract_single_duration_argument(values).map(Action::Wait)
+        }),
     ),
     Sentence::new(
         "in <duration> : <fault>",
@@ -73,7 +77,7 @@ fn user_action_sentence(
     pattern: &'static str,
 ) -> Sentence {
     // A user-owned object may exist before the cluster does, so the heading allows it too.
-    let places: &[FileSection] = if definition.words == CREATE_USER_OBJECT.words {
+    let places: &[FileSection] = if definition.words == CREATE_UNMANAGED_OBJECT.words {
         &[FileSection::Heading, FileSection::Step]
     } else {
         &[FileSection::Step]

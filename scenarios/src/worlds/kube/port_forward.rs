@@ -22,7 +22,7 @@ use tokio::{
 
 const KUBECTL_START_TIMEOUT: Duration = Duration::from_secs(10);
 
-type PendingForward = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>>>;
+type SharedPortForwardFuture = Shared<BoxFuture<'static, Result<Arc<PortForward>, String>>>;
 
 pub(super) struct PortForwarder {
     /// The kubectl arguments that precede the pod name.
@@ -30,7 +30,7 @@ pub(super) struct PortForwarder {
     /// The Tokio runtime on which kubectl is started. A caller's own runtime is not used, as it may shut down first.
     runtime: Handle,
     /// The starting and running port forwards, by pod UID and port.
-    forwards: Mutex<BTreeMap<(String, u16), PendingForward>>,
+    forwards: Mutex<BTreeMap<(String, u16), SharedPortForwardFuture>>,
 }
 
 struct PortForward {
@@ -74,7 +74,7 @@ impl PortForwarder {
     }
 
     /// Starts `kubectl port-forward` in a separate task, so that it continues even if one waiting caller times out.
-    fn start_kubectl_forward(&self, pod: &str, port: u16) -> PendingForward {
+    fn start_kubectl_forward(&self, pod: &str, port: u16) -> SharedPortForwardFuture {
         let mut command = Command::new("kubectl");
         command.args(&self.arguments).args(["--address", "127.0.0.1"]);
         command.args([format!("pod/{pod}"), format!(":{port}")]).kill_on_drop(true);

@@ -12,7 +12,9 @@ use simulator::kubernetes::control_plane::{ClusterTopology, VolumeTopology};
 use super::kube_setup_error;
 use crate::scenario::{
     KubernetesSetup,
-    kubernetes_setup::{CONTROL_PLANE_SENTENCE, add_on_sentences, volume_topology_sentence},
+    kubernetes_setup::{
+        CONTROL_PLANE_SENTENCE, scenario_lines_for_add_ons, volume_topology_sentence,
+    },
 };
 
 const LOCAL_PROVISIONERS: [&str; 3] =
@@ -28,13 +30,13 @@ pub(crate) async fn check_scenario_requirements(
     kube: &Client,
     setup: &KubernetesSetup,
 ) -> Result<(), WorldSetupError> {
-    if let Some(what) = add_on_sentences(setup.installed).first() {
+    if let Some(what) = scenario_lines_for_add_ons(setup.installed).first() {
         return Err(WorldSetupError(format!(
             "--world kube does not support the scenario line `{what}`, which would require \
              installing an add-on in the real cluster. Remove that line, or use --world sim"
         )));
     }
-    if let Some(setting) = setup.environment.settings().next() {
+    if let Some(setting) = setup.environment.non_default_settings().next() {
         return Err(WorldSetupError(format!(
             "--world kube does not support the scenario line `{setting}`. Remove that line, or \
              use --world sim"

@@ -25,12 +25,12 @@ const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Polls and checks the status of one cluster until it is dropped.
 pub(crate) struct StatusSampler {
-    results: Arc<Mutex<SamplingResults>>,
+    results: Arc<Mutex<StatusSamplingResults>>,
     task: tokio::task::JoinHandle<()>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct SamplingResults {
+pub(crate) struct StatusSamplingResults {
     pub(crate) samples: u64,
     /// The number of samples that failed or timed out.
     pub(crate) unanswered: u64,
@@ -59,7 +59,7 @@ impl StatusSampler {
         Self { results, task: tokio::spawn(sampling) }
     }
 
-    pub(crate) fn results(&self) -> SamplingResults {
+    pub(crate) fn results(&self) -> StatusSamplingResults {
         self.results.lock().clone()
     }
 }
@@ -68,7 +68,7 @@ async fn run_sampling_loop(
     (kube, namespace, cluster): (Client, String, String),
     clock: Clock,
     adapter: Option<Arc<Adapter>>,
-    results: Arc<Mutex<SamplingResults>>,
+    results: Arc<Mutex<StatusSamplingResults>>,
 ) {
     let mut checker = ReadyCountChecker::default();
     let mut ticks = interval(SAMPLE_INTERVAL);
@@ -102,7 +102,7 @@ struct ReadyCountChecker {
 }
 
 impl ReadyCountChecker {
-    fn check_sample(&mut self, sample: Option<&Observation>, results: &mut SamplingResults) {
+    fn check_sample(&mut self, sample: Option<&Observation>, results: &mut StatusSamplingResults) {
         let Some(sample) = sample else {
             results.unanswered += 1;
             *self = Self::default();
@@ -135,8 +135,9 @@ mod tests {
         }
     }
 
-    fn check_samples(samples: &[Option<Observation>]) -> SamplingResults {
-        let (mut checker, mut results) = (ReadyCountChecker::default(), SamplingResults::default());
+    fn check_samples(samples: &[Option<Observation>]) -> StatusSamplingResults {
+        let (mut checker, mut results) =
+            (ReadyCountChecker::default(), StatusSamplingResults::default());
         for sample in samples {
             checker.check_sample(sample.as_ref(), &mut results);
         }

@@ -96,12 +96,12 @@ impl KubeWorld {
         let pod = pods.get(&fault.victim.pod).await;
         let pod = pod
             .map_err(|error| kubernetes_error(&format!("read pod {}", fault.victim.pod), error))?;
-        let mut env = self.cluster_wide_command_env();
+        let mut env = self.common_fault_command_env();
         env.extend(pod_command_env(&pod));
         Ok(env)
     }
 
-    fn cluster_wide_command_env(&self) -> CommandEnv {
+    fn common_fault_command_env(&self) -> CommandEnv {
         let mut env = vec![
             ("NAMESPACE", self.namespace.clone()),
             ("NODES", self.dialer.node_names().join(" ")),
@@ -216,12 +216,12 @@ impl World for KubeWorld {
 
     async fn stop_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiKill, HostCommand::ApiStart);
-        self.run_fault_command_with_undo(fault, commands, self.cluster_wide_command_env()).await
+        self.run_fault_command_with_undo(fault, commands, self.common_fault_command_env()).await
     }
 
     async fn freeze_api_server(&self, fault: &ActiveFault) -> WorldResult {
         let commands = (HostCommand::ApiFreeze, HostCommand::ApiThaw);
-        self.run_fault_command_with_undo(fault, commands, self.cluster_wide_command_env()).await
+        self.run_fault_command_with_undo(fault, commands, self.common_fault_command_env()).await
     }
 
     async fn kill(&self, fault: &ActiveFault) -> WorldResult {
@@ -248,7 +248,7 @@ impl World for KubeWorld {
                  IP address"
             ))
         })?;
-        self.register_undo_command(fault, HostCommand::Heal, self.cluster_wide_command_env())?;
+        self.register_undo_command(fault, HostCommand::Heal, self.common_fault_command_env())?;
         for other in self.ips_to_block_for_partition(own) {
             let has_address = |uid: &str| addresses.iter().any(|it| it.0 == uid && it.1 == other);
             if fault.victim.peer.as_ref().is_some_and(|peer| !has_address(&peer.uid)) {
@@ -256,7 +256,7 @@ impl World for KubeWorld {
             }
             let directions = [(to, other, own), (from, own, other)].into_iter();
             for (_, from, to) in directions.filter(|(is_cut, ..)| *is_cut) {
-                let mut env = self.cluster_wide_command_env();
+                let mut env = self.common_fault_command_env();
                 env.extend([("FROM_IP", from.to_string()), ("TO_IP", to.to_string())]);
                 self.commands.run(HostCommand::Cut, &env).await?;
             }

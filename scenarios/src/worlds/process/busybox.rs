@@ -13,7 +13,9 @@ use std::{
 use simulator::{
     kubernetes::runtime::StartFailed,
     net::BoxFuture,
-    runtime::{ContainerLaunchSpec, Images, OneShotExit, OneShotProcess, Process, StartRequest},
+    runtime::{
+        ContainerLaunchSpec, ContainerStartRequest, Images, OneShotExit, OneShotProcess, Process,
+    },
     world::World,
 };
 use tempfile::TempDir;
@@ -60,10 +62,10 @@ impl Busybox {
         image::write_image_files(root)?;
         fs::write(root.join("etc/resolv.conf"), resolv_conf(&DNS_SEARCH_DOMAINS))?;
         for folder in spec.disks.keys().map(String::as_str).chain(["bin"]) {
-            fs::create_dir_all(host_path_rejecting_dotdot(root, folder)?)?;
+            fs::create_dir_all(checked_path_under_root(root, folder)?)?;
         }
         for (path, content) in &spec.files {
-            let path = host_path_rejecting_dotdot(root, path)?;
+            let path = checked_path_under_root(root, path)?;
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             fs::write(path, content)?;
         }
@@ -72,7 +74,7 @@ impl Busybox {
     }
 }
 
-fn host_path_rejecting_dotdot(root: &Path, path: &str) -> io::Result<PathBuf> {
+fn checked_path_under_root(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').any(|part| part == "..") {
         return Err(io::Error::other(format!(
             "not modelled: the simulator does not support `..` in \
@@ -89,7 +91,7 @@ struct BusyboxImage {
 }
 
 impl Images for BusyboxImage {
-    fn start(&mut self, start: StartRequest) -> Result<Box<dyn Process>, StartFailed> {
+    fn start(&mut self, start: ContainerStartRequest) -> Result<Box<dyn Process>, StartFailed> {
         let failed = |error: io::Error| StartFailed {
             reason: "RunContainerError".to_owned(),
             message: error.to_string(),
@@ -101,7 +103,7 @@ impl Images for BusyboxImage {
 impl BusyboxImage {
     fn start_script(
         &self,
-        StartRequest { host, label, program, .. }: StartRequest,
+        ContainerStartRequest { host, label, program, .. }: ContainerStartRequest,
     ) -> io::Result<ScriptProcess> {
         let root = tempfile::tempdir_in(&self.disk)?;
         self.busybox.write_root_filesystem(root.path(), &program)?;
@@ -112,7 +114,7 @@ impl BusyboxImage {
             env: defaults.chain(program.env).collect(),
             hostname: label,
             root: root.path().to_owned(),
-            binds: image::bind_mounts(&self.busybox.program)?,
+            binds: image::required_bind_mounts(&self.busybox.program)?,
             argv: program.argv,
         };
         let (ended, exit) = oneshot::channel();

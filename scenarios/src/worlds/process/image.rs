@@ -103,7 +103,7 @@ pub(super) fn write_image_files(root: &Path) -> io::Result<()> {
 }
 
 /// Returns the bind mounts that a container needs to run `program`: the executable, its libraries and `/dev` files.
-pub(super) fn bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
+pub(super) fn required_bind_mounts(program: &Path) -> io::Result<Vec<BindMount>> {
     let shared = HOST_DEVICES.into_iter().chain(libraries::required_library_dirs(program)?);
     let shared = shared.map(|path| (PathBuf::from(path), path));
     let all = shared.chain([(program.to_owned(), ETCD_PATH)]);

@@ -29,7 +29,7 @@ mod runtime;
 mod sandbox;
 mod supervisor;
 
-pub use address::harness_addresses;
+pub use address::in_process_host_ips;
 pub use busybox::Busybox;
 pub use etcd_binary::{EtcdBinary, FindEtcdError};
 pub use faults::{NoSuchPod, OneWayPartition, ProcessFaultInjector};

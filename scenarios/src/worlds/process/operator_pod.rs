@@ -23,8 +23,8 @@ use super::{
 };
 
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const KUBECONFIG: &str = "/var/run/kubeconfig";
-const RESOLV_CONF: &str = "/var/run/resolv.conf";
+const POD_KUBECONFIG_PATH: &str = "/var/run/kubeconfig";
+const POD_RESOLV_CONF_PATH: &str = "/var/run/resolv.conf";
 
 #[derive(Clone)]
 pub(super) struct OperatorPod {
@@ -48,7 +48,7 @@ impl OperatorPod {
         let inherited = env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
         let mut command = Command::new("/bin/sh");
         command.args(["-c", &self.command]).env_clear().envs(inherited);
-        command.envs([("KUBECONFIG", KUBECONFIG), ("POD_NAMESPACE", NAMESPACE)]);
+        command.envs([("KUBECONFIG", POD_KUBECONFIG_PATH), ("POD_NAMESPACE", NAMESPACE)]);
         command.envs([("POD_NAME", &self.name), ("HOSTNAME", &self.name)]).envs(&self.environment);
         command.process_group(0).stdin(stdin).stdout(stdout).stderr(stderr).spawn()
     }
@@ -59,14 +59,20 @@ impl OperatorPod {
         fs::create_dir_all(SERVICE_ACCOUNT_DIR)?;
         fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("namespace"), NAMESPACE)?;
         fs::write(Path::new(SERVICE_ACCOUNT_DIR).join("token"), "simulated")?;
-        fs::write(KUBECONFIG, self.kubeconfig())?;
-        fs::write(RESOLV_CONF, resolv_conf(&DNS_SEARCH_DOMAINS))?;
+        fs::write(POD_KUBECONFIG_PATH, self.kubeconfig())?;
+        fs::write(POD_RESOLV_CONF_PATH, resolv_conf(&DNS_SEARCH_DOMAINS))?;
         // With systemd-resolved, the file was under `/var/run`, which the tmpfs hides.
         if let Some(folder) = resolver.parent().filter(|_| !resolver.exists()) {
             fs::create_dir_all(folder)?;
             fs::write(&resolver, "")?;
         }
-        Ok(mount(Some(RESOLV_CONF), &resolver, None::<&str>, MsFlags::MS_BIND, None::<&str>)?)
+        Ok(mount(
+            Some(POD_RESOLV_CONF_PATH),
+            &resolver,
+            None::<&str>,
+            MsFlags::MS_BIND,
+            None::<&str>,
+        )?)
     }
 
     fn kubeconfig(&self) -> String {

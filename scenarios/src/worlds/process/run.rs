@@ -16,11 +16,11 @@ use simulator::{
 };
 
 use super::{
-    EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, harness_addresses,
+    EtcdBinary, NamespaceSandbox, ProcessFaultInjector, ProcessRuntime, in_process_host_ips,
 };
 use crate::{
     report::run::{EventSink, RunOutcomeWithTrace, RunRequest},
-    scenario::kubernetes_setup::MESH_SENTENCE,
+    scenario::kubernetes_setup::SERVICE_MESH_SENTENCE,
     worlds::{
         environment::{check_real_time_support, world_options},
         in_process_operator, simulated,
@@ -41,7 +41,8 @@ pub fn run(
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
-        let what = format!("--world process does not support the scenario line `{MESH_SENTENCE}`");
+        let what =
+            format!("--world process does not support the scenario line `{SERVICE_MESH_SENTENCE}`");
         return Err(WorldSetupError(what));
     }
     let failed = |error: io::Error| world_setup_error("set up the test environment", error);
@@ -70,7 +71,7 @@ async fn start_world(
     #[expect(clippy::disallowed_methods, reason = "a real-time world starts at the current time")]
     let clock = Clock::starting_at(Timestamp::now());
     let trace = Trace::new(clock, MAX_TRACE_LINES);
-    let net = Arc::new(LoopbackNet::with_addresses(harness_addresses(), trace.clone()));
+    let net = Arc::new(LoopbackNet::with_addresses(in_process_host_ips(), trace.clone()));
     let platform = Platform { net, clock, trace: trace.clone() };
     let mut faults = None;
     let runtime = |context: RuntimeContext| {

@@ -300,7 +300,7 @@ impl Pod {
         for file in ["resolv.conf", "hosts", "hostname"] {
             fs::copy(self.folder.join(file), root.join("etc").join(file))?;
         }
-        let mut binds = image::bind_mounts(executable)?;
+        let mut binds = image::required_bind_mounts(executable)?;
         let mut files = BTreeMap::new();
         for (target, volume) in &container.mounts {
             let name = target.trim_matches('/').replace('/', "~");
@@ -323,12 +323,12 @@ impl Pod {
             root,
             binds,
             argv: image::container_command_line(container),
-            env: self.environment(container),
+            env: self.container_env_vars(container),
         };
         Ok((spec, files))
     }
 
-    fn environment(&self, container: &Container) -> BTreeMap<String, String> {
+    fn container_env_vars(&self, container: &Container) -> BTreeMap<String, String> {
         let image = image::DEFAULT_ENV.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let mut env = BTreeMap::from(image);
         env.insert("HOSTNAME".into(), self.sandbox.hostname.clone());

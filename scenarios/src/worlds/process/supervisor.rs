@@ -142,11 +142,11 @@ fn terminate_gracefully(pid: Pid, signal: Signal) -> nix::Result<()> {
 
 fn has_signal_handler(process: Pid, signal: Signal) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    parse_caught_signals(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
+    parse_handled_signal_mask(&status).is_some_and(|mask| mask >> (signal as i32 - 1) & 1 == 1)
 }
 
 /// Parses the `SigCgt` bit mask of handled signals from `/proc/PID/status`.
-fn parse_caught_signals(status: &str) -> Option<u64> {
+fn parse_handled_signal_mask(status: &str) -> Option<u64> {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"))?;
     u64::from_str_radix(mask.trim(), 16).ok()
 }
@@ -176,8 +176,8 @@ mod tests {
     #[test]
     fn handled_signals_are_read_from_the_process_status() {
         let status = "Name:\tx\nSigIgn:\t0000000000001000\nSigCgt:\t0000000000004002\n";
-        assert_eq!(parse_caught_signals(status), Some(1 << (15 - 1) | 1 << (2 - 1)));
-        assert_eq!(parse_caught_signals("Name:\tx\n"), None);
+        assert_eq!(parse_handled_signal_mask(status), Some(1 << (15 - 1) | 1 << (2 - 1)));
+        assert_eq!(parse_handled_signal_mask("Name:\tx\n"), None);
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl AuthStore {
     }
 
     /// Checks that the caller has the root role, if authentication is enabled.
-    pub(super) fn check_root(&self, caller: &AuthInfo) -> AuthResult {
+    pub(super) fn check_root_role(&self, caller: &AuthInfo) -> AuthResult {
         if !self.enabled {
             return Ok(());
         }
@@ -243,7 +243,7 @@ impl AuthStore {
     /// Returns the roles of `user`. The caller must be that user or have the root role.
     pub(super) fn user_roles(&self, caller: &AuthInfo, user: &str) -> AuthResult<Vec<String>> {
         if caller.user != user {
-            self.check_root(caller)?;
+            self.check_root_role(caller)?;
         }
         Ok(self.users.get(user).ok_or(AuthFailure::NoSuchUser)?.roles.clone())
     }
@@ -256,7 +256,7 @@ impl AuthStore {
     ) -> AuthResult<Vec<Permission>> {
         let own = self.users.get(&caller.user);
         if !own.is_some_and(|own| own.roles.iter().any(|it| it == role)) {
-            self.check_root(caller)?;
+            self.check_root_role(caller)?;
         }
         Ok(self.roles.get(role).ok_or(AuthFailure::NoSuchRole)?.permissions.clone())
     }

@@ -7,7 +7,7 @@ use prost::Message as _;
 
 use super::{AuthStore, Permission, Role, User};
 
-const REVISION_KEY: &str = "authRevision";
+const AUTH_REVISION_KEY: &str = "authRevision";
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct StoredUser {
@@ -44,7 +44,7 @@ impl AuthStore {
     pub(crate) fn auth_bucket_rows(&self) -> [Row; 2] {
         [
             new_bucket_row(AUTH_ENABLED_KEY, vec![self.enabled.into()]),
-            new_bucket_row(REVISION_KEY, self.revision().to_be_bytes().into()),
+            new_bucket_row(AUTH_REVISION_KEY, self.revision().to_be_bytes().into()),
         ]
     }
 
@@ -73,7 +73,7 @@ impl AuthStore {
         for row in auth_rows {
             if row.key == AUTH_ENABLED_KEY {
                 auth.enabled = *row.value == [1];
-            } else if row.key == REVISION_KEY {
+            } else if row.key == AUTH_REVISION_KEY {
                 let revision = u64::from_be_bytes(row.value.as_ref().try_into().ok()?);
                 auth.changes = revision.saturating_sub(1);
             }

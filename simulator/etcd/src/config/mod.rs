@@ -26,9 +26,9 @@ const DEFAULT_MAX_TXN_OPS: u64 = 128;
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
-const DEFAULT_CATCH_UP_ENTRIES: u64 = 5_000;
+const DEFAULT_SNAPSHOT_CATCH_UP_ENTRIES: u64 = 5_000;
 const DEFAULT_COMPACT_HASH_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-const MAX_ELECTION_MS: u64 = 50_000;
+const MAX_ELECTION_TIMEOUT_MS: u64 = 50_000;
 
 /// Flags that the simulator rejects, because they affect clients or peers and are not modelled.
 const UNMODELLED_FLAGS: &[&str] = &[
@@ -188,10 +188,10 @@ impl Config {
                  --heartbeat-interval[{heartbeat}ms]"
             )));
         }
-        if election > u128::from(MAX_ELECTION_MS) {
+        if election > u128::from(MAX_ELECTION_TIMEOUT_MS) {
             return Err(ConfigError::from_invalid_flags(format!(
                 "--election-timeout[{election}ms] is too long, and should be set less than \
-                 {MAX_ELECTION_MS}ms"
+                 {MAX_ELECTION_TIMEOUT_MS}ms"
             )));
         }
         Ok(())
@@ -347,7 +347,9 @@ impl FlagValues {
 
     fn snapshot_catch_up_entries(&self) -> u64 {
         let names = ["snapshot-catchup-entries", "experimental-snapshot-catchup-entries"];
-        names.iter().fold(DEFAULT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
+        names
+            .iter()
+            .fold(DEFAULT_SNAPSHOT_CATCH_UP_ENTRIES, |default, name| self.get_number(name, default))
     }
 
     fn get_urls(&self, name: &str, default: &str) -> Result<Vec<Url>, ConfigError> {

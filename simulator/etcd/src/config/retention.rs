@@ -27,7 +27,7 @@ pub(super) fn parse_retention_period(text: &str) -> Option<Duration> {
     if let Ok(hours) = text.parse::<u32>() {
         return Some(Duration::from_secs(3600) * hours);
     }
-    let seconds = parse_go_duration(text).ok()?;
+    let seconds = parse_go_duration_seconds(text).ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 
@@ -36,14 +36,14 @@ pub(super) fn validate_retention(text: &str) -> Result<(), String> {
     if text.parse::<i64>().is_ok_and(|number| number >= 0) {
         return Ok(());
     }
-    parse_go_duration(text)
+    parse_go_duration_seconds(text)
         .map(drop)
         .map_err(|why| format!("error parsing CompactionRetention: time: {why} duration {text:?}"))
 }
 
 /// Parses a Go duration, such as `1h30m`, into seconds. On failure, returns the words that name the problem in Go's
 /// error message, such as `invalid`.
-fn parse_go_duration(text: &str) -> Result<f64, String> {
+fn parse_go_duration_seconds(text: &str) -> Result<f64, String> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1.0, rest),
         None => (1.0, text.strip_prefix('+').unwrap_or(text)),

@@ -75,7 +75,7 @@ impl Member {
         if result.is_ok() {
             self.apply_valid_membership_change(&raw, change);
         }
-        if self.stopped && self.goroutine_race_coin_flip(request) {
+        if self.stopped && self.simulate_goroutine_race(request) {
             // A member that removes itself races between stopping and responding, so the client gets the member list or
             // "server stopped". Both were observed on leaders and followers.
             return;

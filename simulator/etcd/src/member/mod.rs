@@ -153,7 +153,7 @@ impl Member {
         let members = state.members.conf_state();
         let mut raft = RaftNode::start(id, data.log, members, applied, timing, seed, dir.clone());
         if is_first {
-            raft.mark_log_created();
+            raft.mark_commit_index_written();
         }
         let (leases, heartbeat) = (LeaseDeadlines::new(&config), config.heartbeat);
         if data.damaged {
@@ -234,14 +234,14 @@ impl Member {
     /// After a restart, both are stale until the member reaches a quorum:
     /// - `committed` is 0.
     /// - `applied` is the log's commit index at startup, even if the database contains later entries.
-    pub(super) fn proposal_gauges(&self) -> (u64, u64) {
+    pub(super) fn committed_and_applied_metrics(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
     }
 
     /// Makes the latest commit index durable, as a clean shutdown does.
-    pub(super) fn sync_commit_index(&mut self) {
-        self.dir.update(DataDir::mark_synced);
+    pub(super) fn persist_commit_index(&mut self) {
+        self.dir.update(DataDir::mark_commit_index_durable);
     }
 
     /// Returns the storage version of the database, if this etcd release reports one.
@@ -249,21 +249,21 @@ impl Member {
         self.format.filter(|_| self.quirks().tells_storage)
     }
 
-    pub(super) fn db_size(&self) -> i64 {
+    pub(super) fn db_size_bytes(&self) -> i64 {
         self.allocated
     }
 
     /// Returns the hash of all keys at `revision` if the store was last compacted at exactly that revision.
     pub(super) fn hash_at_compaction(&self, revision: i64) -> Option<u32> {
         let store = &self.state.store;
-        (store.compacted() == revision).then(|| store.hash(revision))
+        (store.compact_revision() == revision).then(|| store.hash(revision))
     }
 
     /// Returns (last compacted revision, hash of all keys at `revision`). `None` if the store does not have `revision`.
     pub(super) fn hash_at_revision(&self, revision: i64) -> Option<(i64, u32)> {
         let store = &self.state.store;
-        let is_stored = (store.compacted()..=store.revision()).contains(&revision);
-        is_stored.then(|| (store.compacted(), store.hash(revision)))
+        let is_stored = (store.compact_revision()..=store.revision()).contains(&revision);
+        is_stored.then(|| (store.compact_revision(), store.hash(revision)))
     }
 
     /// Simulates a bit flip in the database, which only a hash check detects.
@@ -325,17 +325,17 @@ impl Member {
 
     /// Tells the member that the fsync which it requested through [`PendingSideEffects::sync`] has finished.
     pub(super) fn on_sync_finished(&mut self, now: Duration) {
-        if self.stopped || !self.raft.is_syncing() {
+        if self.stopped || !self.raft.is_fsync_in_progress() {
             return;
         }
         self.syncing = false;
-        let output = self.raft.finish_sync();
-        self.process_output(output, now);
+        let output = self.raft.finish_fsync();
+        self.handle_raft_output(output, now);
         self.advance(now);
     }
 
     pub(super) fn on_peer_connected(&mut self, peer: u64, version: Version, now: Duration) {
-        self.ticks.restart_quiet_period(now);
+        self.ticks.mark_cluster_unstable(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
         self.links.insert(peer, PeerLink { since, version });
     }
@@ -344,7 +344,7 @@ impl Member {
         if self.links.remove(&peer).is_none() {
             return;
         }
-        self.ticks.restart_quiet_period(now);
+        self.ticks.mark_cluster_unstable(now);
         if peer == self.leader() {
             self.on_leader_disconnected(now);
         }
@@ -364,7 +364,7 @@ impl Member {
     }
 
     /// Stops the member after a peer reported that it was removed.
-    pub(super) fn stop_as_removed(&mut self) {
+    pub(super) fn stop_after_removal(&mut self) {
         self.stop(MemberExitReason::Removed);
     }
 
@@ -389,20 +389,20 @@ impl Member {
             return;
         }
         while let Some(output) = self.raft.next_output() {
-            self.process_output(output, now);
+            self.handle_raft_output(output, now);
             if self.stopped {
                 return;
             }
         }
-        if self.raft.is_syncing() && !self.syncing {
+        if self.raft.is_fsync_in_progress() && !self.syncing {
             self.syncing = true;
             self.effects.sync = Some(self.dir.fsync_latency());
         }
     }
 
-    fn process_output(&mut self, mut output: RaftOutput, now: Duration) {
-        self.track_leadership(now);
-        self.drop_skipped_heartbeats(&mut output.messages, now);
+    fn handle_raft_output(&mut self, mut output: RaftOutput, now: Duration) {
+        self.handle_leadership_change(now);
+        self.throttle_heartbeats(&mut output.messages, now);
         self.effects.messages.extend(output.messages);
         if let Some(snapshot) = &output.snapshot {
             self.install_snapshot(snapshot, now);
@@ -422,7 +422,7 @@ impl Member {
         self.snapshot_if_due();
     }
 
-    fn track_leadership(&mut self, now: Duration) {
+    fn handle_leadership_change(&mut self, now: Duration) {
         let (leader, leads, term) = (self.raft.leader(), self.raft.is_leader(), self.raft.term());
         let before = self.leadership;
         if (leader, leads, term) == (before.leader, before.leads, before.term) {
@@ -473,7 +473,7 @@ impl Member {
 
     /// Simulates a race between two etcd goroutines by returning a pseudo-random boolean. The result is reproducible:
     /// it depends only on `salt` and the member's next request ID.
-    pub(super) fn goroutine_race_coin_flip(&self, salt: u64) -> bool {
+    pub(super) fn simulate_goroutine_race(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
 

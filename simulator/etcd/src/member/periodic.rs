@@ -45,13 +45,17 @@ impl Member {
         self.raft.fast_forward_ticks(self.config.election_ticks().saturating_sub(remaining_ticks));
     }
 
-    pub(crate) fn active_peer_count(&self) -> usize {
+    pub(crate) fn connected_peer_count(&self) -> usize {
         self.links.len()
     }
 
     /// Returns the (remaining, granted) TTL of lease `id` in seconds. Returns `None` if the lease does not exist, or if
     /// this member is not the leader: only the leader tracks expiry.
-    pub(crate) fn lease_ttl(&self, id: i64, now: Duration) -> Option<(i64, i64)> {
+    pub(crate) fn remaining_and_granted_lease_ttl(
+        &self,
+        id: i64,
+        now: Duration,
+    ) -> Option<(i64, i64)> {
         let granted = *self.state.leases.get(&id)?;
         let left = self.leases.deadlines.get(&id)?.saturating_sub(now);
         Some((i64::try_from(left.as_secs()).unwrap_or(i64::MAX), granted))
@@ -63,7 +67,7 @@ impl Member {
     }
 
     /// Returns the minimum lease TTL in seconds.
-    pub(crate) fn min_lease_ttl(&self) -> i64 {
+    pub(crate) fn min_lease_ttl_seconds(&self) -> i64 {
         self.leases.min_ttl
     }
 

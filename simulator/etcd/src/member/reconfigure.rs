@@ -15,7 +15,7 @@ use crate::{
 /// A peer counts as healthy once its stream has been up for this long.
 const MIN_HEALTHY_CONNECTION_AGE: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner must have before it can be promoted.
-const LEARNER_READY_PERCENT: u64 = 90;
+const MIN_LOG_PERCENT_FOR_PROMOTION: u64 = 90;
 
 impl Member {
     pub(crate) fn check_can_add(&self, learner: bool, now: Duration) -> Result<(), Failure> {
@@ -57,7 +57,7 @@ impl Member {
     pub(crate) fn check_can_promote(&self, id: u64) -> Result<(), Failure> {
         let own = self.raft.match_index(self.id).ok_or(Failure::NotLeader)?;
         let matched = self.raft.match_index(id).ok_or(Failure::MemberNotFound)?;
-        if matched * 100 < own * LEARNER_READY_PERCENT {
+        if matched * 100 < own * MIN_LOG_PERCENT_FOR_PROMOTION {
             return Err(Failure::LearnerNotReady);
         }
         if self.config.strict_reconfig && !self.state.members.can_promote_learner() {

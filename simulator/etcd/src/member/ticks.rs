@@ -17,10 +17,10 @@ use super::{Member, periodic::VERSION_CHECK_INTERVAL};
 use crate::membership::quorum;
 
 /// The longer heartbeat interval that a leader uses in a stable cluster, to save simulation work.
-const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+const STABLE_CLUSTER_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a cluster must be stable before the simulator starts to skip heartbeats, which saves CPU time. See
-/// [`Member::is_cluster_quiet`] for what counts as stable.
-const HEARTBEAT_SKIPPING_DELAY: Duration = Duration::from_secs(2);
+/// [`Member::is_cluster_stable`] for what counts as stable.
+const DELAY_BEFORE_SKIPPING_HEARTBEATS: Duration = Duration::from_secs(2);
 /// How many ticks a member sleeps when it has no election timeout to wait for, for example because it is a learner.
 const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 
@@ -33,7 +33,7 @@ pub(super) struct TickSchedule {
     planned: u64,
     count: u64,
     /// When a peer last connected or disconnected, or this member last saw an unusual Raft message, such as a vote
-    /// request (see [`is_routine_traffic`]).
+    /// request (see [`is_steady_state_message`]).
     last_unsettled_at: Duration,
     leader_seen_at: Duration,
     /// The time until which this follower's election timer is paused. The simulator skips some heartbeats to save CPU
@@ -62,7 +62,7 @@ impl TickSchedule {
         self.last += self.heartbeat * u32::try_from(missed).unwrap_or(u32::MAX);
     }
 
-    pub(super) fn restart_quiet_period(&mut self, now: Duration) {
+    pub(super) fn mark_cluster_unstable(&mut self, now: Duration) {
         self.last_unsettled_at = now;
     }
 
@@ -118,7 +118,7 @@ impl Member {
     pub(crate) fn set_fault_free_period(&mut self, is_fault_free: bool, now: Duration) {
         if std::mem::replace(&mut self.ticks.is_idle, is_fault_free) && !is_fault_free {
             self.ticks.skip_due_ticks(now);
-            self.ticks.restart_quiet_period(now);
+            self.ticks.mark_cluster_unstable(now);
             self.ticks.leader_seen_at = now;
             // The time without heartbeats must not cause an election.
             self.raft.restart_election_timer();
@@ -128,11 +128,11 @@ impl Member {
     /// Whether this member may stop sending or expecting heartbeats, to save CPU time.
     ///
     /// This is allowed only while the simulation injects no faults, and only for:
-    /// - the leader of a stable cluster ([`Self::is_cluster_quiet`]);
+    /// - the leader of a stable cluster ([`Self::is_cluster_stable`]);
     /// - a follower or learner that is connected to the leader.
     fn can_skip_heartbeats(&self, now: Duration) -> bool {
         let is_connected = || match self.is_leader() {
-            true => self.is_cluster_quiet(now),
+            true => self.is_cluster_stable(now),
             false => self.links.contains_key(&self.leader()),
         };
         self.ticks.is_idle && is_connected()
@@ -156,11 +156,11 @@ impl Member {
             let alone = self.state.members.ids().count() == 1;
             let is_silent = alone || self.can_skip_heartbeats(self.ticks.last);
             return match () {
-                () if !alone && !self.is_cluster_quiet(self.ticks.last) => 1,
+                () if !alone && !self.is_cluster_stable(self.ticks.last) => 1,
                 () if is_silent && self.state.leases.is_empty() => {
                     self.ticks.ticks_until_due(VERSION_CHECK_INTERVAL)
                 }
-                () => self.ticks.ticks_until_due(QUIET_HEARTBEAT_INTERVAL),
+                () => self.ticks.ticks_until_due(STABLE_CLUSTER_HEARTBEAT_INTERVAL),
             };
         }
         match self.raft.ticks_to_election() {
@@ -183,7 +183,7 @@ impl Member {
     /// Predicts whether a linearizable read would get its read index without delay. On the leader, this needs
     /// connections to a quorum. On any other member, it needs a connection to the leader and a recent message from the
     /// leader.
-    pub(crate) fn can_confirm_reads(&self, now: Duration) -> bool {
+    pub(crate) fn can_serve_linearizable_read_now(&self, now: Duration) -> bool {
         if self.stopped || self.has_pending_reads() {
             return false;
         }
@@ -193,43 +193,45 @@ impl Member {
             return voters().filter(|voter| linked(voter.id)).count() >= quorum(voters().count());
         }
         let silent_for = now.saturating_sub(self.ticks.leader_seen_at);
-        let is_fresh = silent_for <= 2 * QUIET_HEARTBEAT_INTERVAL || self.can_skip_heartbeats(now);
+        let is_fresh =
+            silent_for <= 2 * STABLE_CLUSTER_HEARTBEAT_INTERVAL || self.can_skip_heartbeats(now);
         self.leader() != 0 && linked(self.leader()) && is_fresh
     }
 
     /// Whether the cluster is stable: all peers are connected, and Raft traffic has consisted only of heartbeats, reads
     /// and writes for at least two seconds.
-    fn is_cluster_quiet(&self, now: Duration) -> bool {
+    fn is_cluster_stable(&self, now: Duration) -> bool {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
-        all_linked && now.saturating_sub(self.ticks.last_unsettled_at) >= HEARTBEAT_SKIPPING_DELAY
+        all_linked
+            && now.saturating_sub(self.ticks.last_unsettled_at) >= DELAY_BEFORE_SKIPPING_HEARTBEATS
     }
 
     /// Removes most periodic heartbeats from the outgoing `messages` if this member leads a stable cluster. This saves
-    /// CPU time. Each peer still gets one heartbeat per [`QUIET_HEARTBEAT_INTERVAL`].
-    pub(super) fn drop_skipped_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
-        if messages.iter().any(|message| !is_routine_traffic(message)) {
-            self.ticks.restart_quiet_period(now);
+    /// CPU time. Each peer still gets one heartbeat per [`STABLE_CLUSTER_HEARTBEAT_INTERVAL`].
+    pub(super) fn throttle_heartbeats(&mut self, messages: &mut Vec<Message>, now: Duration) {
+        if messages.iter().any(|message| !is_steady_state_message(message)) {
+            self.ticks.mark_cluster_unstable(now);
         } else if self.is_leader()
-            && self.is_cluster_quiet(now)
-            && !self.ticks.is_due(QUIET_HEARTBEAT_INTERVAL)
+            && self.is_cluster_stable(now)
+            && !self.ticks.is_due(STABLE_CLUSTER_HEARTBEAT_INTERVAL)
         {
-            messages.retain(|message| !is_heartbeat_without_read(message));
+            messages.retain(|message| !is_heartbeat_without_read_index(message));
         }
     }
 
     /// Updates this member's timers when a Raft message arrives.
     pub(super) fn record_received_message(&mut self, message: &Message, now: Duration) {
-        if !is_routine_traffic(message) {
-            self.ticks.restart_quiet_period(now);
+        if !is_steady_state_message(message) {
+            self.ticks.mark_cluster_unstable(now);
         }
         if message.from != self.leader() {
             return;
         }
         // A long gap suggests that the leader is skipping heartbeats. Extend the election timeout to compensate.
         let is_sparse =
-            now.saturating_sub(self.ticks.leader_seen_at) > QUIET_HEARTBEAT_INTERVAL / 2;
-        let skipped = QUIET_HEARTBEAT_INTERVAL.saturating_sub(self.ticks.heartbeat);
+            now.saturating_sub(self.ticks.leader_seen_at) > STABLE_CLUSTER_HEARTBEAT_INTERVAL / 2;
+        let skipped = STABLE_CLUSTER_HEARTBEAT_INTERVAL.saturating_sub(self.ticks.heartbeat);
         let grace = if is_sparse { skipped / 2 } else { Duration::ZERO };
         self.ticks.leader_seen_at = now;
         self.ticks.grace_until = now + grace;
@@ -248,7 +250,7 @@ impl Member {
 }
 
 /// Whether `message` is a plain heartbeat, as opposed to one that confirms leadership for a linearizable read.
-fn is_heartbeat_without_read(message: &Message) -> bool {
+fn is_heartbeat_without_read_index(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
@@ -257,7 +259,7 @@ fn is_heartbeat_without_read(message: &Message) -> bool {
 ///
 /// Normal traffic makes progress without periodic heartbeats. The simulator can therefore skip some heartbeats while
 /// there is no other traffic.
-fn is_routine_traffic(message: &Message) -> bool {
+fn is_steady_state_message(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {
         MsgAppendResponse => !message.reject,

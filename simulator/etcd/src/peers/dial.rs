@@ -65,7 +65,7 @@ pub(super) async fn keep_peer_stream_open(
             server.peers().set_connected(peer, false);
             log_stream_end(server.process(), peer, &ended, &mut last_logged);
             if ended == StreamEndReason::Removed {
-                server.with_member_mut(|member, _| member.stop_as_removed());
+                server.with_member_mut(|member, _| member.stop_after_removal());
                 return;
             }
             sleep_until(again_at).await;

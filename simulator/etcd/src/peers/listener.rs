@@ -144,7 +144,7 @@ async fn handle_member_request(
         }
         PeerOperation::Pipeline => return (PeerResponse::Streaming, ConnectionMode::Pipeline),
         PeerOperation::Snapshot => return (PeerResponse::Streaming, ConnectionMode::Snapshot),
-        PeerOperation::Promote(id) => match server.promote_as_leader(id).await {
+        PeerOperation::Promote(id) => match server.promote_learner_without_forwarding(id).await {
             Ok(Applied::Members(members)) => PeerResponse::Members(members),
             Ok(_) => {
                 PeerResponse::Members(server.with_member(|member| member.state().members.list()))
@@ -156,7 +156,10 @@ async fn handle_member_request(
             renewed.map_or_else(PeerResponse::Refused, PeerResponse::Seconds)
         }
         PeerOperation::LeaseTtl(id) if server.with_member(Member::is_leader) => {
-            PeerResponse::LeaseTtl(server.with_member_mut(|member, now| member.lease_ttl(id, now)))
+            PeerResponse::LeaseTtl(
+                server
+                    .with_member_mut(|member, now| member.remaining_and_granted_lease_ttl(id, now)),
+            )
         }
         PeerOperation::LeaseTtl(_) => PeerResponse::Refused(crate::failure::Failure::NotLeader),
         PeerOperation::Hash(revision) => {

@@ -23,7 +23,7 @@ use protocol::{PeerOperation, PeerResponse};
 
 pub(super) use dial::send_to_url;
 pub(super) use listener::serve;
-pub(super) use snapshot_transfer::start_large_snapshot_transfer as start_large_snapshot;
+pub(super) use snapshot_transfer::start_snapshot_transfer_if_large as start_large_snapshot;
 
 /// Maximum number of messages queued for a peer. Further messages are dropped, as in etcd.
 const OUTBOX_CAPACITY: usize = 4096;

@@ -33,10 +33,10 @@ const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 
 /// Starts sending the snapshot in `message` over a separate connection, if the snapshot is large. For a small snapshot,
 /// sends nothing and returns `false`: the caller should send it as an ordinary Raft message.
-pub(crate) fn start_large_snapshot_transfer(server: &Arc<Server>, message: &Message) -> bool {
+pub(crate) fn start_snapshot_transfer_if_large(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
-    if size < server.process().bandwidth() / CHUNKS_PER_SECOND {
+    if size < server.process().bandwidth_bytes_per_second() / CHUNKS_PER_SECOND {
         return false;
     }
     let copying = run_snapshot_transfer(Arc::clone(server), message.clone(), size);
@@ -76,7 +76,7 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size_bytes: u64)
     }
     let mut left = size_bytes;
     while left > 0 {
-        let bandwidth = server.process().bandwidth().max(CHUNKS_PER_SECOND);
+        let bandwidth = server.process().bandwidth_bytes_per_second().max(CHUNKS_PER_SECOND);
         let chunk = left.min(bandwidth / CHUNKS_PER_SECOND);
         sleep(Duration::from_micros(chunk * 1_000_000 / bandwidth)).await;
         left -= chunk;

@@ -63,7 +63,7 @@ impl GrpcApi {
 
     pub(super) fn require_root(&self, credentials: &Credentials) -> Result<(), Failure> {
         let caller = self.identify_caller(credentials)?;
-        self.with_auth_state(|auth| auth.check_root(&caller))
+        self.with_auth_state(|auth| auth.check_root_role(&caller))
     }
 
     /// Checks that the caller is authenticated. Older etcd releases skip this check.
@@ -226,7 +226,7 @@ impl GrpcApi {
         request: Request<AuthStatusRequest>,
     ) -> RpcResult<AuthStatusResponse> {
         let read = |auth: &AuthStore, caller: &AuthInfo| {
-            auth.check_root(caller)?;
+            auth.check_root_role(caller)?;
             Ok((auth.enabled, auth.revision()))
         };
         let (header, (enabled, revision)) =
@@ -249,7 +249,7 @@ impl GrpcApi {
         request: Request<PbAuthUserListRequest>,
     ) -> RpcResult<PbAuthUserListResponse> {
         let read =
-            |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.user_names());
+            |auth: &AuthStore, it: &AuthInfo| auth.check_root_role(it).map(|()| auth.user_names());
         let (header, users) = self.serve_auth_read("UserList", &request, read).await?;
         Ok(Response::new(PbAuthUserListResponse { header, users }))
     }
@@ -278,7 +278,7 @@ impl GrpcApi {
         request: Request<PbAuthRoleListRequest>,
     ) -> RpcResult<PbAuthRoleListResponse> {
         let read =
-            |auth: &AuthStore, it: &AuthInfo| auth.check_root(it).map(|()| auth.role_names());
+            |auth: &AuthStore, it: &AuthInfo| auth.check_root_role(it).map(|()| auth.role_names());
         let (header, roles) = self.serve_auth_read("RoleList", &request, read).await?;
         Ok(Response::new(PbAuthRoleListResponse { header, roles }))
     }

@@ -13,7 +13,7 @@ use crate::{
     command::Op,
     failure::Failure,
     state::{ALARM_NO_SPACE, Applied},
-    store::{check_put, check_range, check_txn, txn_puts, txn_writes},
+    store::{check_put, check_txn, txn_puts, txn_writes, validate_range_request},
 };
 
 /// etcd's estimate of the bytes that a put needs in addition to its key and value.
@@ -24,9 +24,9 @@ impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         use AllowedMemberRoles::{All, Voters};
         let served_by = if request.get_ref().serializable { All } else { Voters };
-        let credentials = self.begin_call_with_role_check("Range", served_by, &request)?;
+        let credentials = self.begin_call_with_learner_check("Range", served_by, &request)?;
         let request = request.into_inner();
-        check_range(&request)?;
+        validate_range_request(&request)?;
         if request.serializable {
             self.server.wait_for_defrag().await;
         } else {
@@ -126,7 +126,7 @@ impl GrpcApi {
     pub(super) async fn enforce_quota(&self, bytes: usize) -> Result<(), Failure> {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let (fits, id, raised) = self.server.with_member(|member| {
-            let fits = member.db_size().saturating_add(bytes) < member.config().quota;
+            let fits = member.db_size_bytes().saturating_add(bytes) < member.config().quota;
             (fits, member.id(), member.state().has_alarm(ALARM_NO_SPACE))
         });
         if fits {

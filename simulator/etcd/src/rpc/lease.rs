@@ -30,7 +30,8 @@ impl PbLeaseService for GrpcApi {
         if request.id == 0 {
             request.id = chosen;
         }
-        request.ttl = self.server.with_member(|member| request.ttl.max(member.min_lease_ttl()));
+        request.ttl =
+            self.server.with_member(|member| request.ttl.max(member.min_lease_ttl_seconds()));
         self.enforce_quota(0).await?;
         let op = Op::LeaseGrant(request);
         let Applied::LeaseGrant(mut response) = self.server.replicate(op).await? else {
@@ -77,7 +78,7 @@ impl PbLeaseService for GrpcApi {
         let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
-        let left = self.server.lease_ttl(id).await?;
+        let left = self.server.remaining_and_granted_lease_ttl(id).await?;
         let keys = if keys && left.is_some() {
             self.server.with_member(|member| member.state().keys_attached_to_lease(id))
         } else {

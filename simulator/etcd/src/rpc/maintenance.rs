@@ -35,7 +35,7 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
         let credentials =
-            self.begin_call_with_role_check("Status", AllowedMemberRoles::All, &request)?;
+            self.begin_call_with_learner_check("Status", AllowedMemberRoles::All, &request)?;
         self.map_maintenance_auth_error(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
@@ -86,10 +86,10 @@ impl PbMaintenanceService for GrpcApi {
             if revision > store.revision() {
                 return Err(Failure::FutureRevision);
             }
-            if revision < store.compacted() {
+            if revision < store.compact_revision() {
                 return Err(Failure::Compacted);
             }
-            Ok((revision, store.compacted(), store.hash(revision)))
+            Ok((revision, store.compact_revision(), store.hash(revision)))
         })?;
         // etcd reports -1 before the first compaction.
         let compact_revision = if compacted > 0 { compacted } else { -1 };
@@ -105,7 +105,7 @@ impl PbMaintenanceService for GrpcApi {
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
         let credentials =
-            self.begin_call_with_role_check("Snapshot", AllowedMemberRoles::All, &request)?;
+            self.begin_call_with_learner_check("Snapshot", AllowedMemberRoles::All, &request)?;
         self.map_maintenance_auth_error(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
@@ -206,7 +206,7 @@ fn status_response(member: &Member) -> PbStatusResponse {
     let mut response = PbStatusResponse {
         header: Some(header),
         version: version.to_string(),
-        db_size: member.db_size(),
+        db_size: member.db_size_bytes(),
         leader,
         raft_index: member.commit_index(),
         raft_term: member.term(),

@@ -82,25 +82,25 @@ impl GrpcApi {
     }
 
     /// Runs the first steps of a gRPC call that only voters serve, and returns the caller's credentials. See
-    /// [`Self::begin_call_with_role_check`] for the steps and errors.
+    /// [`Self::begin_call_with_learner_check`] for the steps and errors.
     fn begin_call<T>(
         &self,
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.begin_call_with_role_check(method, AllowedMemberRoles::Voters, request)
+        self.begin_call_with_learner_check(method, AllowedMemberRoles::Voters, request)
     }
 
     /// Runs the first steps of a gRPC call: records the call in the call counts, and returns the caller's credentials.
     /// Fails if this member is a learner and `served_by` allows only voters.
     /// Also fails if the client set `require-leader` and this member knows no leader.
-    fn begin_call_with_role_check<T>(
+    fn begin_call_with_learner_check<T>(
         &self,
         method: &'static str,
         served_by: AllowedMemberRoles,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.server.process().count_call(method);
+        self.server.process().record_grpc_call(method);
         let wants_leader = requires_leader(request);
         self.server.with_member(|member| {
             if served_by == AllowedMemberRoles::Voters && member.is_learner() {

@@ -233,7 +233,7 @@ impl WatchSession {
             let store = &member.state().store;
             let events =
                 store.events_since(watcher.next_revision, &watcher.span, watcher.with_previous);
-            (events, store.revision(), store.compacted())
+            (events, store.revision(), store.compact_revision())
         });
         if watcher.next_revision < compacted {
             self.watchers.remove(&watch_id);

@@ -109,8 +109,9 @@ impl Server {
         let mut compared = 0;
         loop {
             sleep(interval).await;
-            let (leads, revision) =
-                self.with_member(|member| (member.is_leader(), member.state().store.compacted()));
+            let (leads, revision) = self.with_member(|member| {
+                (member.is_leader(), member.state().store.compact_revision())
+            });
             if leads && revision > compared && self.compare_compaction_hashes(revision).await {
                 compared = revision;
             }

@@ -36,8 +36,8 @@ use super::{
 const RESPONSE_FLUSH_DELAY: Duration = Duration::from_millis(3);
 /// How long a starting member waits for peers to connect. If enough connect in time, the member shortens its first
 /// election timeout. See [`Server::fast_forward_first_election`].
-const PEER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-const PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STARTUP_PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const STARTUP_PEER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running etcd server: the [`Member`] state machine with its process, peers and timers.
 pub(super) struct Server {
@@ -237,10 +237,10 @@ impl Server {
             return;
         }
         let mut waited = Duration::ZERO;
-        while is_enabled && waited < PEER_WAIT_TIMEOUT {
-            sleep(PEER_POLL_INTERVAL).await;
-            waited += PEER_POLL_INTERVAL;
-            if self.with_member(Member::active_peer_count) > 1 {
+        while is_enabled && waited < STARTUP_PEER_CONNECT_TIMEOUT {
+            sleep(STARTUP_PEER_POLL_INTERVAL).await;
+            waited += STARTUP_PEER_POLL_INTERVAL;
+            if self.with_member(Member::connected_peer_count) > 1 {
                 self.with_member_mut(|member, _| member.advance_election_timer(2));
                 return;
             }
@@ -256,7 +256,7 @@ impl Server {
                 self.process.log(LogLevel::Warn, advice, &[]);
                 self.process.trace(error);
                 if !self.serves.load(Ordering::Relaxed)
-                    && self.with_member(|member| member.goroutine_race_coin_flip(0))
+                    && self.with_member(|member| member.simulate_goroutine_race(0))
                 {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.
@@ -290,7 +290,7 @@ impl Server {
         {
             let mut member = self.member.lock();
             member.stop_and_fail_requests();
-            member.sync_commit_index();
+            member.persist_commit_index();
         }
         let server = Arc::clone(self);
         self.process.spawn(async move {

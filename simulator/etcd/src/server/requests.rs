@@ -21,13 +21,13 @@ use crate::{
 const FORWARD_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Bytes by which a request grows when it becomes a Raft entry: a request ID and two length prefixes.
-const REPLICATION_OVERHEAD_BYTES: usize = 17;
+const RAFT_ENTRY_OVERHEAD_BYTES: usize = 17;
 
 impl Server {
     /// Checks that `request` fits within `--max-request-bytes` once it is wrapped in a Raft entry.
     pub(crate) fn check_request_size(&self, request: &impl prost::Message) -> Result<(), Failure> {
         let limit = self.with_member(|member| member.config().max_request_bytes);
-        let fits = request.encoded_len() + REPLICATION_OVERHEAD_BYTES <= limit;
+        let fits = request.encoded_len() + RAFT_ENTRY_OVERHEAD_BYTES <= limit;
         if fits { Ok(()) } else { Err(Failure::RequestTooLarge) }
     }
 
@@ -90,9 +90,9 @@ impl Server {
     }
 
     /// Whether [`Self::wait_for_read_index`] would succeed immediately.
-    pub(crate) fn can_read_index_immediately(&self) -> bool {
+    pub(crate) fn can_serve_linearizable_read_now(&self) -> bool {
         let now = self.process.now();
-        self.with_member(|member| member.can_confirm_reads(now))
+        self.with_member(|member| member.can_serve_linearizable_read_now(now))
     }
 
     /// Waits until this member has applied every write committed before the call, as a linearizable read requires.
@@ -108,7 +108,7 @@ impl Server {
 
     /// Promotes a learner, forwarding the request to the leader if necessary.
     pub(crate) async fn promote_learner(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
-        match self.promote_as_leader(id).await {
+        match self.promote_learner_without_forwarding(id).await {
             Err(Failure::NotLeader) => {}
             decided => return decided,
         }
@@ -125,7 +125,10 @@ impl Server {
     }
 
     /// Promotes a learner. Fails unless this member is the leader.
-    pub(crate) async fn promote_as_leader(self: &Arc<Self>, id: u64) -> Result<Applied, Failure> {
+    pub(crate) async fn promote_learner_without_forwarding(
+        self: &Arc<Self>,
+        id: u64,
+    ) -> Result<Applied, Failure> {
         self.with_member(|member| member.check_can_promote(id))?;
         self.change_membership(Change::Promote(id)).await
     }
@@ -145,12 +148,14 @@ impl Server {
     }
 
     /// Returns a lease's remaining and granted TTL in seconds, as reported by the leader.
-    pub(crate) async fn lease_ttl(
+    pub(crate) async fn remaining_and_granted_lease_ttl(
         self: &Arc<Self>,
         id: i64,
     ) -> Result<Option<(i64, i64)>, Failure> {
         if self.with_member(Member::is_leader) {
-            return Ok(self.with_member_mut(|member, now| member.lease_ttl(id, now)));
+            return Ok(
+                self.with_member_mut(|member, now| member.remaining_and_granted_lease_ttl(id, now))
+            );
         }
         self.forward_to_leader(PeerOperation::LeaseTtl(id), |response| match response {
             PeerResponse::LeaseTtl(left) => Some(Ok(left)),

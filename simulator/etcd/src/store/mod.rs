@@ -15,7 +15,7 @@ use etcd_client::proto::{
 
 use super::failure::Failure;
 
-pub(super) use range::{KeyRange, check_range};
+pub(super) use range::{KeyRange, validate_range_request};
 pub(super) use rows::decode_row;
 pub(super) use txn::{check_put, check_txn, has_puts as txn_puts, has_writes as txn_writes};
 
@@ -94,7 +94,7 @@ impl Store {
         self.revision
     }
 
-    pub(super) fn compacted(&self) -> i64 {
+    pub(super) fn compact_revision(&self) -> i64 {
         self.compacted
     }
 
@@ -259,7 +259,7 @@ impl WriteTxn<'_> {
     pub(super) fn delete(&mut self, request: &PbDeleteRequest) -> PbDeleteResponse {
         let span = KeyRange::new(&request.key, &request.range_end);
         let deleted_kvs: Vec<PbKeyValue> =
-            self.store.select_range(&span, self.now.revision).into_iter().cloned().collect();
+            self.store.live_keys_in_range(&span, self.now.revision).into_iter().cloned().collect();
         for old in &deleted_kvs {
             let (key, mod_revision) = (old.key.clone(), self.now.revision);
             let kv = PbKeyValue { key, mod_revision, ..PbKeyValue::default() };

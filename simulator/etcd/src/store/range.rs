@@ -40,7 +40,7 @@ impl KeyRange {
 }
 
 /// Validates a range request as etcd does before reading any data.
-pub(crate) fn check_range(request: &PbRangeRequest) -> Result<(), Failure> {
+pub(crate) fn validate_range_request(request: &PbRangeRequest) -> Result<(), Failure> {
     if request.key.is_empty() {
         return Err(Failure::EmptyKey);
     }
@@ -68,7 +68,7 @@ impl Store {
         }
         let revision = if request.revision > 0 { request.revision } else { current_revision };
         let span = KeyRange::new(&request.key, &request.range_end);
-        let selected = self.select_range(&span, revision);
+        let selected = self.live_keys_in_range(&span, revision);
         let mut response = PbRangeResponse {
             count: i64::try_from(selected.len()).unwrap_or(i64::MAX),
             ..PbRangeResponse::default()
@@ -91,7 +91,7 @@ impl Store {
     }
 
     /// Returns the live keys in a range at `revision`, in key order.
-    pub(super) fn select_range(&self, span: &KeyRange, revision: i64) -> Vec<&PbKeyValue> {
+    pub(super) fn live_keys_in_range(&self, span: &KeyRange, revision: i64) -> Vec<&PbKeyValue> {
         if span.is_empty() {
             return Vec::new();
         }

@@ -93,7 +93,7 @@ fn compaction_gives_space_back_and_a_dump_loads_to_the_same_store() {
     assert!(store.bytes() < full);
     let versions: Vec<_> = store.dump().map(|(at, gone, kv)| (at, gone, kv.clone())).collect();
     assert_eq!(versions.len(), 1);
-    assert_eq!(Store::load(store.revision(), store.compacted(), 0, versions), store);
+    assert_eq!(Store::load(store.revision(), store.compact_revision(), 0, versions), store);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::{Failure, KeyRange, Store, WriteTxn, range};
 
 /// Validates a transaction as etcd does before reading any data.
 pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
-    check_operations(request, max_ops)?;
+    check_txn_operations(request, max_ops)?;
     check_branch_key_conflicts(&request.success)?;
     check_branch_key_conflicts(&request.failure).map(drop)
 }
@@ -23,7 +23,7 @@ pub(crate) fn check_txn(request: &PbTxnRequest, max_ops: usize) -> Result<(), Fa
 ///
 /// The `compare`, `success` and `failure` lists may each have `max_ops` entries. The limit for a nested transaction is
 /// `max_ops` minus the length of the longest of these lists.
-fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
+fn check_txn_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failure> {
     let longest = request.success.len().max(request.failure.len()).max(request.compare.len());
     let left = max_ops.checked_sub(longest).ok_or(Failure::TooManyOps)?;
     if request.compare.iter().any(|compare| compare.key.is_empty()) {
@@ -31,13 +31,13 @@ fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failur
     }
     for op in request.success.iter().chain(&request.failure) {
         match &op.request {
-            Some(Op::RequestRange(range)) => range::check_range(range)?,
+            Some(Op::RequestRange(range)) => range::validate_range_request(range)?,
             Some(Op::RequestPut(put)) => check_put(put)?,
             Some(Op::RequestDeleteRange(delete)) if delete.key.is_empty() => {
                 return Err(Failure::EmptyKey);
             }
             Some(Op::RequestDeleteRange(_)) => {}
-            Some(Op::RequestTxn(txn)) => check_operations(txn, left)?,
+            Some(Op::RequestTxn(txn)) => check_txn_operations(txn, left)?,
             None => return Err(Failure::KeyNotFound),
         }
     }
@@ -46,12 +46,12 @@ fn check_operations(request: &PbTxnRequest, max_ops: usize) -> Result<(), Failur
 
 /// The keys that a transaction's success or failure branch may put or delete. Includes nested transactions.
 #[derive(Default)]
-struct BranchWrites {
+struct TxnBranchWriteSet {
     puts: Vec<Vec<u8>>,
     deletes: Vec<KeyRange>,
 }
 
-impl BranchWrites {
+impl TxnBranchWriteSet {
     /// Records that the branch puts `keys`. Fails if a put or delete is already recorded for one of them.
     ///
     /// `keys` itself may list a key twice, because both branches of a nested transaction may put the same key.
@@ -67,8 +67,8 @@ impl BranchWrites {
 
 /// Returns the keys that a transaction branch puts and deletes. Fails if the branch puts a key twice, or both puts and
 /// deletes a key. Checks in the same order as `checkIntervals` in etcd's `key.go`.
-fn check_branch_key_conflicts(branch: &[PbTxnRequestOp]) -> Result<BranchWrites, Failure> {
-    let mut writes = BranchWrites::default();
+fn check_branch_key_conflicts(branch: &[PbTxnRequestOp]) -> Result<TxnBranchWriteSet, Failure> {
+    let mut writes = TxnBranchWriteSet::default();
     for op in branch {
         if let Some(Op::RequestDeleteRange(delete)) = &op.request {
             writes.deletes.push(KeyRange::new(&delete.key, &delete.range_end));
@@ -234,7 +234,7 @@ impl WriteTxn<'_> {
 
     fn evaluate_compare(&self, compare: &PbCompare) -> bool {
         let span = KeyRange::new(&compare.key, &compare.range_end);
-        let found = self.store.select_range(&span, self.now.revision);
+        let found = self.store.live_keys_in_range(&span, self.now.revision);
         if found.is_empty() {
             // A missing key has version, revisions and lease 0, and fails every value comparison.
             let absent = PbKeyValue::default();

@@ -30,11 +30,11 @@ pub(super) fn render_metrics(server: &Arc<Server>) -> String {
 
 fn gauge_values(member: &Member) -> [(&'static str, i64); 9] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    let (committed, applied) = member.proposal_gauges();
+    let (committed, applied) = member.committed_and_applied_metrics();
     let store = &member.state().store;
     [
         ("etcd_debugging_mvcc_current_revision", store.revision()),
-        ("etcd_mvcc_db_total_size_in_bytes", member.db_size()),
+        ("etcd_mvcc_db_total_size_in_bytes", member.db_size_bytes()),
         ("etcd_mvcc_db_total_size_in_use_in_bytes", store.bytes()),
         ("etcd_server_has_leader", i64::from(member.leader() != 0)),
         ("etcd_server_is_leader", i64::from(member.is_leader())),

@@ -75,7 +75,7 @@ async fn route_request<B>(
 ///
 /// Returns `None` if the request might block, for example on a linearizable read.
 pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
-    if !server.can_read_index_immediately() {
+    if !server.can_serve_linearizable_read_now() {
         return None;
     }
     let request = Request::get(path).body(()).ok()?;

@@ -12,7 +12,7 @@ pub(super) mod usage;
 use serde_json::Value;
 
 use super::{ApiResult, ApiServer, Resource, storage::write::WriteContext};
-pub(crate) use usage::namespace_usage;
+pub(crate) use usage::namespace_quota_usage;
 
 impl ApiServer {
     /// Runs validating admission (LimitRanges, policies and quotas) and charges the object to its namespace's quotas.

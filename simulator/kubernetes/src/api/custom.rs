@@ -11,13 +11,13 @@ use crate::schema::{SchemaError, StructuralSchema, TypeSchema};
 
 /// A custom resource kind with all its served versions.
 pub(crate) struct CustomKind {
-    pub(crate) versions: Vec<CustomVersion>,
+    pub(crate) versions: Vec<ServedCrdVersion>,
     /// Whether the CRD has been updated since its creation. If so, stored objects may follow an older schema.
     pub(crate) changed: bool,
     definition: Arc<Value>,
 }
 
-pub(crate) struct CustomVersion {
+pub(crate) struct ServedCrdVersion {
     pub(crate) resource: Arc<Resource>,
     pub(crate) is_storage: bool,
     /// The version's OpenAPI schema, as written in the CRD.
@@ -57,7 +57,7 @@ impl CustomKind {
         let versions = crd["spec"]["versions"].as_array().into_iter().flatten();
         let served = versions.filter(|version| version["served"] == true);
         let versions: Result<Vec<_>, _> =
-            served.map(|version| CustomVersion::from_crd(crd, version)).collect();
+            served.map(|version| ServedCrdVersion::from_crd(crd, version)).collect();
         Ok(Self { versions: versions?, changed, definition: Arc::clone(crd) })
     }
 
@@ -77,16 +77,16 @@ impl CustomKind {
         if shaped == *stored { stored } else { Arc::new(shaped) }
     }
 
-    pub(crate) fn served_version_for(&self, resource: &Resource) -> Option<&CustomVersion> {
+    pub(crate) fn served_version_for(&self, resource: &Resource) -> Option<&ServedCrdVersion> {
         self.versions.iter().find(|version| version.resource.version == resource.version)
     }
 
-    pub(crate) fn storage_version(&self) -> Option<&CustomVersion> {
+    pub(crate) fn storage_version(&self) -> Option<&ServedCrdVersion> {
         self.versions.iter().find(|version| version.is_storage).or(self.versions.first())
     }
 }
 
-impl CustomVersion {
+impl ServedCrdVersion {
     fn from_crd(definition: &Value, version: &Value) -> Result<Self, SchemaError> {
         let subresources = &version["subresources"];
         let scale = subresources.get("scale").filter(|scale| scale.is_object());

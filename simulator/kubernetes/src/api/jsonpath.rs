@@ -30,7 +30,7 @@ impl JsonPath {
                 rest = &bracket[end + 1..];
             } else {
                 let field = rest.strip_prefix('.').unwrap_or(rest);
-                let end = name_end_index(field);
+                let end = field_name_end_index(field);
                 match &field[..end] {
                     "" => {}
                     "*" => steps.push(PathSegment::All),
@@ -82,7 +82,7 @@ pub(crate) fn unquoted_text(value: &Value) -> String {
 }
 
 /// Returns the index at which a field name ends: the next unescaped `.` or `[`.
-fn name_end_index(text: &str) -> usize {
+fn field_name_end_index(text: &str) -> usize {
     let escaped = |at: usize| text[..at].ends_with('\\');
     let ends = text.match_indices(['.', '[']).map(|(at, _)| at);
     ends.filter(|at| !escaped(*at)).min().unwrap_or(text.len())

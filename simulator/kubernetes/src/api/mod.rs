@@ -26,7 +26,7 @@ mod verbs;
 mod wire;
 
 pub use crate::compat::api::*;
-pub(crate) use admission::namespace_usage;
+pub(crate) use admission::namespace_quota_usage;
 pub use admission::{
     add_ons::{AdmissionAddOns, MESH_CONTAINER, MESH_IMAGE},
     outage::WriteOutage,

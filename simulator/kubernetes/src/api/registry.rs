@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     Resource,
-    custom::{CustomKind, CustomVersion},
+    custom::{CustomKind, ServedCrdVersion},
     resource::BUILT_INS,
     storage::conversion,
 };
@@ -56,7 +56,7 @@ impl Registry {
     }
 
     /// Returns the CRD version that defines `resource`, or `None` for a built-in resource.
-    pub(super) fn find_crd_version(&self, resource: &Resource) -> Option<&CustomVersion> {
+    pub(super) fn find_crd_version(&self, resource: &Resource) -> Option<&ServedCrdVersion> {
         self.custom.get(resource.id.as_ref())?.served_version_for(resource)
     }
 

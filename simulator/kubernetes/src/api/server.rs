@@ -13,7 +13,7 @@ use super::{
     ApiError, ApiResult, Resource,
     admission::{add_ons::AdmissionAddOns, outage::WriteOutage},
     crds::queue::CrdQueue,
-    kinds::system_classes,
+    kinds::system_priority_classes,
     rbac::RbacState,
     registry::Registry,
     resource::{NAMESPACES, PRIORITY_CLASSES, SERVICES},
@@ -79,7 +79,7 @@ impl ApiServer {
                 "ports": [{"name": "https", "port": 443, "targetPort": 6443}],
             },
         });
-        let classes = system_classes().map(|class| (&PRIORITY_CLASSES, class));
+        let classes = system_priority_classes().map(|class| (&PRIORITY_CLASSES, class));
         let first = namespaces.into_iter().chain([(&SERVICES, own_service)]);
         for (r, object) in first.chain(classes) {
             let created = server.create(now, "kube-apiserver", r, object);
@@ -107,8 +107,8 @@ impl ApiServer {
     /// Returns how often each object was created and deleted. Keys have the form `RESOURCE NAMESPACE/NAME`. Kubernetes
     /// Event objects are left out.
     #[must_use]
-    pub fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
-        self.store.churn_counts()
+    pub fn create_delete_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
+        self.store.create_delete_counts()
     }
 
     #[must_use]

@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
+const POD_IP_BASE: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 
 /// The simulated behavior of a container, chosen by the test. The container's real program never runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Cluster {
         let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_image.insert(image.to_owned(), behavior);
-        runtime.end_finished_containers(&api);
+        runtime.end_containers_due_to_exit(&api);
     }
 
     /// Sets the behavior of all running and future containers of the pod with this name, whatever their images. To
@@ -52,29 +52,29 @@ impl Cluster {
         let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_pod.insert((namespace.to_owned(), name.to_owned()), behavior);
-        runtime.end_finished_containers(&api);
+        runtime.end_containers_due_to_exit(&api);
     }
 }
 
 /// The namespace and name of a pod.
-type PodName = (String, String);
+type NamespacedPodName = (String, String);
 
 struct RunningContainer {
-    pod: PodName,
+    pod: NamespacedPodName,
     name: String,
     image: String,
 }
 
-pub(super) struct ProgramlessRuntime {
+pub(super) struct StubContainerRuntime {
     clock: Clock,
     /// Wakes the kubelets when the runtime has new container events.
     wake: Arc<Notify>,
     /// Tells [`run_container_exit_loop`] that a container has started.
     started: Arc<Notify>,
     by_image: BTreeMap<String, Behavior>,
-    by_pod: BTreeMap<PodName, Behavior>,
+    by_pod: BTreeMap<NamespacedPodName, Behavior>,
     /// The pods that have a sandbox, by UID.
-    sandboxes: BTreeMap<String, PodName>,
+    sandboxes: BTreeMap<String, NamespacedPodName>,
     running: BTreeMap<ContainerId, RunningContainer>,
     events: Vec<RuntimeEvent>,
     sandbox_count: u32,
@@ -88,17 +88,17 @@ pub(super) struct ProgramlessRuntime {
 /// server, which is locked during `start`.
 pub(super) async fn run_container_exit_loop(
     api: Arc<Mutex<ApiServer>>,
-    runtime: Arc<Mutex<ProgramlessRuntime>>,
+    runtime: Arc<Mutex<StubContainerRuntime>>,
 ) {
     let started = Arc::clone(&runtime.lock().started);
     loop {
         started.notified().await;
         let api = api.lock();
-        runtime.lock().end_finished_containers(&api);
+        runtime.lock().end_containers_due_to_exit(&api);
     }
 }
 
-impl ProgramlessRuntime {
+impl StubContainerRuntime {
     pub(super) fn new(clock: Clock, wake: Arc<Notify>) -> Self {
         Self {
             clock,
@@ -119,7 +119,7 @@ impl ProgramlessRuntime {
         chosen.copied().unwrap_or_default()
     }
 
-    fn end_finished_containers(&mut self, api: &ApiServer) {
+    fn end_containers_due_to_exit(&mut self, api: &ApiServer) {
         let exit_code = |container: &RunningContainer| match self.behavior(container) {
             Behavior::Exit(code) => Some(code),
             Behavior::Hang => None,
@@ -154,12 +154,12 @@ fn is_init_container(api: &ApiServer, container: &RunningContainer) -> bool {
     })
 }
 
-impl ContainerRuntime for ProgramlessRuntime {
+impl ContainerRuntime for StubContainerRuntime {
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed> {
         let pod = (sandbox.namespace.clone(), sandbox.name.clone());
         self.sandboxes.insert(sandbox.uid.clone(), pod);
         self.sandbox_count += 1;
-        Ok(Ipv4Addr::from_bits(POD_NETWORK.to_bits() + self.sandbox_count).into())
+        Ok(Ipv4Addr::from_bits(POD_IP_BASE.to_bits() + self.sandbox_count).into())
     }
 
     fn remove_sandbox(&mut self, pod_uid: &str) {

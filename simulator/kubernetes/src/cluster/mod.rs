@@ -30,7 +30,7 @@ pub use self::{
     restart::{RestartCheck, RestartError, RestartFailure},
 };
 use self::{
-    containers::ProgramlessRuntime,
+    containers::StubContainerRuntime,
     service::{Caller, Server},
 };
 use crate::{
@@ -68,7 +68,7 @@ const RECENT_ACTIVITY_LINES: usize = 12;
 /// ```
 pub struct Cluster {
     server: Arc<Server>,
-    containers: Arc<Mutex<ProgramlessRuntime>>,
+    containers: Arc<Mutex<StubContainerRuntime>>,
     wait_timeout: Duration,
     /// The cluster's background tasks, such as the control plane. Dropping the cluster aborts them.
     _tasks: JoinSet<()>,
@@ -93,7 +93,7 @@ impl Cluster {
         #[expect(clippy::disallowed_methods, reason = "controllers compare with the system time")]
         let clock = Clock::starting_at(Timestamp::now());
         let wake = Arc::new(Notify::new());
-        let mut containers = ProgramlessRuntime::new(clock, Arc::clone(&wake));
+        let mut containers = StubContainerRuntime::new(clock, Arc::clone(&wake));
         let (mut api, plane) = bootstrap(seed, clock.now(), &mut containers);
         let (plane, containers) = (Arc::new(Mutex::new(plane)), Arc::new(Mutex::new(containers)));
         api.set_log_source(container_log_callback(Arc::clone(&plane), containers.clone()));
@@ -150,7 +150,7 @@ impl Drop for Cluster {
 fn bootstrap(
     seed: u64,
     now: Timestamp,
-    containers: &mut ProgramlessRuntime,
+    containers: &mut StubContainerRuntime,
 ) -> (ApiServer, ControlPlane) {
     let created = now - INITIAL_CLUSTER_AGE;
     let mut api = ApiServer::new_at_time(seed, created);

@@ -33,38 +33,38 @@ const REQUEST_DELAY: Duration = Duration::from_millis(1);
 type HttpResponse = Response<UnsyncBoxBody<Bytes, Infallible>>;
 
 /// The namespace and name of a ServiceAccount.
-pub(super) type Account = (String, String);
+pub(super) type ServiceAccountRef = (String, String);
 
 pub(super) enum Caller {
     Test,
     Controller {
         /// The ServiceAccount that the controller runs as, or `None` for the cluster administrator.
-        account: Option<Account>,
+        account: Option<ServiceAccountRef>,
         /// The handle through which a `RestartCheck` logs the controller's writes and kills it. `None` in other tests.
         process: Option<Process>,
     },
 }
 
 impl Caller {
-    pub(super) fn controller(account: Option<Account>) -> Self {
+    pub(super) fn controller(account: Option<ServiceAccountRef>) -> Self {
         Self::Controller { account, process: None }
     }
 
-    fn account(&self) -> Option<&Account> {
+    fn account(&self) -> Option<&ServiceAccountRef> {
         match self {
             Self::Test => None,
             Self::Controller { account, .. } => account.as_ref(),
         }
     }
 
-    fn process(&self) -> Option<&Process> {
+    fn controller_process(&self) -> Option<&Process> {
         match self {
             Self::Test => None,
             Self::Controller { process, .. } => process.as_ref(),
         }
     }
 
-    fn add_headers(&self, request: &mut Request) -> Result<(), BoxError> {
+    fn add_identity_headers(&self, request: &mut Request) -> Result<(), BoxError> {
         let agent = if matches!(self, Self::Test) { "test" } else { "controller" };
         let headers = request.headers_mut();
         headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(agent));
@@ -136,9 +136,9 @@ impl Server {
     ) -> Result<HttpResponse, BoxError> {
         let (head, body) = request.into_parts();
         let mut request = Request::from_parts(head, body.collect_bytes().await?);
-        caller.add_headers(&mut request)?;
+        caller.add_identity_headers(&mut request)?;
         sleep(REQUEST_DELAY).await;
-        if caller.process().is_some_and(Process::is_killed) {
+        if caller.controller_process().is_some_and(Process::is_killed) {
             return pending().await;
         }
         if let Err(error) = self.authenticate(&caller) {
@@ -166,7 +166,7 @@ impl Server {
         let response = self.api.lock().handle(self.clock.now(), &request);
         Ok(match response {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
-            ApiResponse::Watch(watch) => self.watch_response(self.events(watch)),
+            ApiResponse::Watch(watch) => self.watch_response(self.watch_event_stream(watch)),
         })
     }
 
@@ -193,7 +193,9 @@ impl Server {
         }
         ApiServer::wait_while_request_is_delayed(&self.api, self.clock, request).await;
         // An error would make the tasks of a killed controller run their error handling, which a dead process cannot.
-        let Some(response) = self.handle(caller, call, request) else { return pending().await };
+        let Some(response) = self.handle_unless_controller_killed(caller, call, request) else {
+            return pending().await;
+        };
         if response.code() < 300 && self.faults.trigger_lost_reply_fault(call) {
             self.trace.record("fault", format_args!("{call} succeeded, but its reply was lost"));
             return Err(io::Error::from(io::ErrorKind::ConnectionReset).into());
@@ -202,8 +204,8 @@ impl Server {
             ApiResponse::Reply(reply) => reply_to_http_response(reply),
             ApiResponse::Watch(watch) => {
                 let from = (!has_query_flag(request, "sendInitialEvents")).then_some(watch.cursor);
-                let events = self.faults.apply_to_watch(call, from, self.events(watch));
-                self.watch_response(match caller.process() {
+                let events = self.faults.apply_to_watch(call, from, self.watch_event_stream(watch));
+                self.watch_response(match caller.controller_process() {
                     Some(process) => process.clone().silence_when_killed(events),
                     None => events,
                 })
@@ -212,8 +214,13 @@ impl Server {
     }
 
     /// Passes a controller's request to the API server. Returns `None` if a `RestartCheck` has killed the controller.
-    fn handle(&self, caller: &Caller, call: &ApiRequest, request: &Request) -> Option<ApiResponse> {
-        let is_killed = || caller.process().is_some_and(Process::is_killed);
+    fn handle_unless_controller_killed(
+        &self,
+        caller: &Caller,
+        call: &ApiRequest,
+        request: &Request,
+    ) -> Option<ApiResponse> {
+        let is_killed = || caller.controller_process().is_some_and(Process::is_killed);
         // One lock covers the check, the write and the kill, so that no second write gets in between.
         let mut api = self.api.lock();
         if is_killed() {
@@ -224,13 +231,13 @@ impl Server {
         let revision = api.revision();
         let response = api.handle(now, request);
         self.trace.record("controller", format_args!("{call} → {}", response.code()));
-        if let Some(process) = caller.process() {
+        if let Some(process) = caller.controller_process() {
             process.record_request(call, &response, &api.changes_since(revision));
         }
         (!is_killed()).then_some(response)
     }
 
-    fn events(&self, watch: Box<Watch>) -> BoxStream<'static, Bytes> {
+    fn watch_event_stream(&self, watch: Box<Watch>) -> BoxStream<'static, Bytes> {
         watch.into_stream(Arc::clone(&self.api), self.clock).boxed()
     }
 

@@ -46,7 +46,7 @@ impl Cluster {
         let result = timeout(self.wait_timeout, waiting).await;
         result.map_err(|_| {
             let state = match &last {
-                Some(Ok(object)) => format!("last state:\n{}", describe_object(object)),
+                Some(Ok(object)) => format!("last state:\n{}", format_as_indented_yaml(object)),
                 Some(Err(kube::Error::Api(status))) => format!("last error: {}\n", status.message),
                 Some(Err(error)) => format!("last error: {error}\n"),
                 None => "the API server did not answer\n".to_owned(),
@@ -88,7 +88,7 @@ impl Cluster {
 }
 
 /// Formats an object as indented YAML, without `managedFields`.
-fn describe_object(object: &impl Serialize) -> String {
+fn format_as_indented_yaml(object: &impl Serialize) -> String {
     let mut object = serde_json::to_value(object).unwrap_or_default();
     if let Some(metadata) = object.get_mut("metadata").and_then(|it| it.as_object_mut()) {
         metadata.remove("managedFields");

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A container runtime shared between the control plane task and fault injection.
-pub type SharedRuntime = Arc<Mutex<dyn ContainerRuntime>>;
+pub type SharedContainerRuntime = Arc<Mutex<dyn ContainerRuntime>>;
 
 /// The signals that wake or pause the control plane task, in addition to timers and API changes.
 pub struct ControlPlaneTaskSignals {
@@ -30,7 +30,7 @@ pub struct ControlPlaneTaskSignals {
 pub async fn run_control_plane(
     api: Arc<Mutex<ApiServer>>,
     plane: Arc<Mutex<ControlPlane>>,
-    runtime: SharedRuntime,
+    runtime: SharedContainerRuntime,
     signals: ControlPlaneTaskSignals,
     clock: Clock,
     trace: Trace,
@@ -74,7 +74,7 @@ pub async fn run_control_plane(
 #[must_use]
 pub fn container_log_callback(
     plane: Arc<Mutex<ControlPlane>>,
-    runtime: SharedRuntime,
+    runtime: SharedContainerRuntime,
 ) -> LogSource {
     Box::new(move |request: &LogRequest| {
         let runs =

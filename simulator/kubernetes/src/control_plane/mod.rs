@@ -42,19 +42,19 @@ use super::{
         scheduler::Scheduler,
         statefulset::StatefulSetController,
         timings::{DelayRange, DelaySampler, Timings},
-        unmodelled::UnmodelledKindWarner,
+        unmodelled::UnmodelledJobReporter,
         volumes::{VolumeBinder, VolumeProtectionController},
     },
     dns::DnsZone,
     firewall::Firewall,
-    kubelet::{ContainerRuns, Kubelets, NodePowerState},
+    kubelet::{Kubelets, NodePowerState, RecentContainerIds},
     proxy::Proxy,
     runtime::{ContainerId, ContainerRuntime},
 };
 pub use crate::compat::control_plane::*;
 use crate::controllers::client::{ControllerClient, TraceEntry};
 pub use driver::{
-    ControlPlaneTaskSignals, SharedRuntime, container_log_callback, run_control_plane,
+    ControlPlaneTaskSignals, SharedContainerRuntime, container_log_callback, run_control_plane,
 };
 pub use topology::{ClusterTopology, VolumeTopology, volume_node_affinity};
 
@@ -210,8 +210,8 @@ impl ControlPlane {
         namespace: &str,
         pod: &str,
         container: &str,
-    ) -> ContainerRuns {
-        self.kubelets.container_runs(namespace, pod, container)
+    ) -> RecentContainerIds {
+        self.kubelets.recent_container_ids(namespace, pod, container)
     }
 
     /// Returns the kubelet's saved copy of a removed container's log.
@@ -257,13 +257,18 @@ impl ControlPlane {
         for change in api.changes_since(self.seen.unwrap_or(0)) {
             self.kubelets.observe_change(&change, now);
             self.firewall.lock().apply_object_change(&change);
-            self.enqueue_affected(&change, api, now);
+            self.enqueue_reconciles_for_change(&change, api, now);
             self.update_dns_and_proxy(&change, now);
         }
         self.seen = Some(revision);
     }
 
-    fn enqueue_affected(&mut self, change: &ObjectChange, api: &ApiServer, now: Timestamp) {
+    fn enqueue_reconciles_for_change(
+        &mut self,
+        change: &ObjectChange,
+        api: &ApiServer,
+        now: Timestamp,
+    ) {
         for entry in &mut self.loops {
             for key in entry.controller.affected(change, api) {
                 let at = now + self.draw.sample_delay(entry.delay);
@@ -309,7 +314,7 @@ impl ControlPlane {
 
 /// Picks the pod address that kube-proxy would send a new connection to, for the Service at `ip` and `port`.
 #[must_use]
-pub fn service_backend(
+pub fn pick_service_backend(
     proxy: &Mutex<Proxy>,
     ip: IpAddr,
     port: u16,
@@ -346,7 +351,7 @@ fn build_control_loops(
         entry(Box::<GarbageCollector>::default(), timings.garbage),
         entry(Box::new(NamespaceController), timings.controller),
         entry(Box::new(ResourceQuotaController), timings.controller),
-        entry(Box::new(UnmodelledKindWarner), timings.controller),
+        entry(Box::new(UnmodelledJobReporter), timings.controller),
         entry(Box::new(DeploymentController), timings.controller),
         entry(Box::new(ReplicaSetController), timings.controller),
         entry(Box::<JobController>::default(), timings.controller),

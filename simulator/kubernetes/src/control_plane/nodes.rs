@@ -152,7 +152,7 @@ fn node_status(name: &str, ip: &str, now: Timestamp) -> Value {
             {"type": "InternalIP", "address": ip}, {"type": "Hostname", "address": name},
         ],
         "capacity": resources, "allocatable": resources,
-        "conditions": healthy_conditions(now),
+        "conditions": healthy_node_conditions(now),
         "nodeInfo": {
             "architecture": "amd64", "bootID": "", "containerRuntimeVersion": "simulated://1",
             "kernelVersion": "6.1.0", "kubeProxyVersion": "", "kubeletVersion": "v1.34.4",
@@ -161,7 +161,7 @@ fn node_status(name: &str, ip: &str, now: Timestamp) -> Value {
     })
 }
 
-fn healthy_conditions(now: Timestamp) -> Vec<Value> {
+fn healthy_node_conditions(now: Timestamp) -> Vec<Value> {
     let at = timestamp_to_json(now);
     let conditions = HEALTHY_NODE_CONDITIONS.map(|(kind, status, reason, message)| {
         json!({

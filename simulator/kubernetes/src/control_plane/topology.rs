@@ -32,7 +32,7 @@ pub enum VolumeTopology {
 }
 
 impl VolumeTopology {
-    const PROVISIONERS: [(Self, &'static str, &'static str); 3] = [
+    const PROVISIONERS_AND_AFFINITY_LABELS: [(Self, &'static str, &'static str); 3] = [
         (Self::Everywhere, "simulated.kubernetes.io/volumes", ""),
         (Self::Node, "simulated.kubernetes.io/disks", HOSTNAME_LABEL),
         (Self::Zone, "simulated.kubernetes.io/zonal-volumes", ZONE_LABEL),
@@ -40,7 +40,8 @@ impl VolumeTopology {
 
     #[must_use]
     pub fn provisioner(self) -> &'static str {
-        let found = Self::PROVISIONERS.iter().find(|(topology, ..)| *topology == self);
+        let found =
+            Self::PROVISIONERS_AND_AFFINITY_LABELS.iter().find(|(topology, ..)| *topology == self);
         found.map_or("", |(_, provisioner, _)| provisioner)
     }
 }
@@ -49,7 +50,9 @@ impl VolumeTopology {
 /// attach it.
 #[must_use]
 pub fn volume_node_affinity(provisioner: &str, node: &Value) -> Option<Value> {
-    let found = VolumeTopology::PROVISIONERS.iter().find(|(_, name, _)| *name == provisioner);
+    let found = VolumeTopology::PROVISIONERS_AND_AFFINITY_LABELS
+        .iter()
+        .find(|(_, name, _)| *name == provisioner);
     let (.., key) = found.filter(|(.., key)| !key.is_empty())?;
     let domain = node.label(key)?;
     let requirement = json!({"key": key, "operator": "In", "values": [domain]});

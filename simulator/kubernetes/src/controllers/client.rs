@@ -75,7 +75,7 @@ impl<'a> ControllerClient<'a> {
 
     pub fn create(&mut self, resource: &Resource, object: Value) -> ApiResult<Arc<Value>> {
         let about = format!("create {} {}", resource.singular, ObjectKey::from_object(&object));
-        let api = self.api.check_outage(self.manager);
+        let api = self.api.check_no_write_outage(self.manager);
         let result = api.and_then(|api| api.create(self.now, self.manager, resource, object));
         self.trace_result(&about, result)
     }
@@ -99,7 +99,7 @@ impl<'a> ControllerClient<'a> {
         let part = if subresource.is_empty() { "" } else { "/" };
         let key = ObjectKey::from_object(&object);
         let about = format!("update {}{part}{subresource} {key}", resource.singular);
-        let api = self.api.check_outage(self.manager);
+        let api = self.api.check_no_write_outage(self.manager);
         let result =
             api.and_then(|api| api.update(self.now, self.manager, resource, subresource, object));
         self.trace_result(&about, result)
@@ -133,7 +133,7 @@ impl<'a> ControllerClient<'a> {
         options: &DeleteOptions,
     ) -> ApiResult<Arc<Value>> {
         let about = format!("delete {} {}", resource.singular, ObjectKey::new(namespace, name));
-        let api = self.api.check_outage(self.manager);
+        let api = self.api.check_no_write_outage(self.manager);
         let result = api
             .and_then(|api| api.delete(self.now, self.manager, resource, namespace, name, options));
         self.trace_result(&about, result)

@@ -42,7 +42,7 @@ impl Controller for GarbageCollector {
             let mut keys: Vec<ObjectKey> =
                 self.dependents.remove(object.uid()).into_iter().flatten().collect();
             // An owner in foreground deletion may have been waiting for this dependent.
-            let waiting_key = |owner: &Owner| foreground_deleted_owner_key(api, object, owner);
+            let waiting_key = |owner: &Owner| owner_key_if_foreground_deleting(api, object, owner);
             keys.extend(owners.iter().filter_map(waiting_key));
             return keys;
         }
@@ -66,7 +66,7 @@ impl Controller for GarbageCollector {
             }
             return Ok(Requeue::No);
         }
-        self.delete_if_unowned(cluster, &resource, &object)?;
+        self.delete_if_owners_gone(cluster, &resource, &object)?;
         Ok(Requeue::No)
     }
 }
@@ -98,7 +98,7 @@ impl GarbageCollector {
 
     /// Deletes `object` if it has lost all its owners. An owner is lost if it is gone or is being deleted in the
     /// foreground. If only some owners are lost, keeps `object` and removes its references to the lost owners.
-    fn delete_if_unowned(
+    fn delete_if_owners_gone(
         &self,
         cluster: &mut ControllerClient,
         resource: &Resource,
@@ -154,7 +154,7 @@ impl GarbageCollector {
         let dependents = self.dependents_of(cluster.api(), object.uid());
         for (kind, dependent) in &dependents {
             if !dependent.is_terminating() {
-                self.delete_if_unowned(cluster, kind, dependent)?;
+                self.delete_if_owners_gone(cluster, kind, dependent)?;
             }
         }
         let left = self.dependents_of(cluster.api(), object.uid());
@@ -165,7 +165,7 @@ impl GarbageCollector {
         if blocked {
             return Ok(());
         }
-        update_without_finalizer(cluster, resource, object, FOREGROUND_FINALIZER)
+        remove_finalizer_and_update(cluster, resource, object, FOREGROUND_FINALIZER)
     }
 
     /// Detaches the dependents of `object` by removing their owner references, then removes its `orphan` finalizer.
@@ -178,11 +178,11 @@ impl GarbageCollector {
         for (kind, dependent) in self.dependents_of(cluster.api(), object.uid()) {
             cluster.remove_owner_reference(&kind, &dependent, object.uid())?;
         }
-        update_without_finalizer(cluster, resource, object, ORPHAN_FINALIZER)
+        remove_finalizer_and_update(cluster, resource, object, ORPHAN_FINALIZER)
     }
 }
 
-fn update_without_finalizer(
+fn remove_finalizer_and_update(
     cluster: &mut ControllerClient,
     resource: &Resource,
     object: &Value,
@@ -224,7 +224,7 @@ fn resolve_owner(
     Ok(found.filter(|found| found.uid() == owner.uid))
 }
 
-fn foreground_deleted_owner_key(
+fn owner_key_if_foreground_deleting(
     api: &ApiServer,
     dependent: &Value,
     owner: &Owner,

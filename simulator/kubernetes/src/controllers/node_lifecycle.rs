@@ -265,7 +265,7 @@ fn evict_pod(cluster: &mut ControllerClient, pod: &Value) -> ApiResult {
 fn eviction_time(pod: &Value, taints: &[&Value], now: Timestamp) -> Option<Timestamp> {
     let times = taints.iter().filter_map(|taint| {
         let since = timestamp_from_json(&taint["timeAdded"]).unwrap_or(now);
-        match tolerations::no_execute_toleration(pod, taint) {
+        match tolerations::no_execute_toleration_period(pod, taint) {
             TolerationPeriod::Forever => None,
             TolerationPeriod::Never => Some(since),
             TolerationPeriod::Seconds(seconds) => Some(since + SignedDuration::from_secs(seconds)),

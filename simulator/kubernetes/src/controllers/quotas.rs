@@ -10,7 +10,7 @@ use super::{
     queue::{Controller, Requeue},
 };
 use crate::api::{
-    ApiServer, ObjectChange, namespace_usage,
+    ApiServer, ObjectChange, namespace_quota_usage,
     resource::{PODS, RESOURCE_QUOTAS},
 };
 pub use crate::compat::controllers_quotas::*;
@@ -50,7 +50,7 @@ impl Controller for ResourceQuotaController {
             return Ok(Requeue::No);
         };
         let hard = &quota["spec"]["hard"];
-        let total = namespace_usage(cluster.api(), &key.namespace);
+        let total = namespace_quota_usage(cluster.api(), &key.namespace);
         let used = hard.as_object().into_iter().flatten().map(|(name, _)| {
             (name.clone(), Value::from(total.get(name).copied().unwrap_or_default().to_string()))
         });

@@ -12,7 +12,7 @@ use super::{
     object::{Meta, ObjectKey, timestamp_to_json},
     pods,
     queue::{Controller, Requeue},
-    selector::matches_all,
+    selector::has_all_labels,
     workload::{self, count_matching, integer_at},
 };
 use crate::api::{
@@ -47,7 +47,7 @@ impl Controller for ReplicaSetController {
         };
         let mut active = cluster.list(&PODS, Some(&key.namespace));
         active.retain(|pod| workload::is_active(pod));
-        let active = workload::claim_dependents(cluster, &set, &PODS, active, |_| {})?;
+        let active = workload::adopt_and_release_dependents(cluster, &set, &PODS, active, |_| {})?;
         let count = count_matching(&active, |_| true);
         let missing = integer_at(&set, "/spec/replicas") - count;
         let (outcome, reason) = match missing {
@@ -60,7 +60,7 @@ impl Controller for ReplicaSetController {
         };
         let now = cluster.now();
         let failure = outcome.as_ref().err().map(|error| (reason, error));
-        let updated = with_status(&set, &active, failure, now);
+        let updated = with_recomputed_status(&set, &active, failure, now);
         if updated["status"] != set["status"] {
             cluster.update_status(&REPLICA_SETS, updated)?;
         }
@@ -110,7 +110,7 @@ fn pods_of_sibling_replica_sets(cluster: &ControllerClient, set: &Value) -> Vec<
 
 /// Returns a copy of the ReplicaSet with its status computed from its `active` pods. If creating or deleting a pod
 /// failed, `failure` holds the reason and error for the `ReplicaFailure` condition.
-fn with_status(
+fn with_recomputed_status(
     set: &Value,
     active: &[Arc<Value>],
     failure: Option<(&str, &ApiError)>,
@@ -118,7 +118,7 @@ fn with_status(
 ) -> Value {
     let labels = &set["spec"]["template"]["metadata"]["labels"];
     let min_ready = integer_at(set, "/spec/minReadySeconds");
-    let labelled = count_matching(active, |pod| matches_all(labels, &pod["metadata"]["labels"]));
+    let labelled = count_matching(active, |pod| has_all_labels(labels, &pod["metadata"]["labels"]));
     let counts = [
         ("observedGeneration", set.generation()),
         ("fullyLabeledReplicas", labelled),

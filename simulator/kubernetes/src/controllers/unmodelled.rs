@@ -22,9 +22,9 @@ pub(super) fn unmodelled_job_feature(job: &Value) -> Option<&'static str> {
 
 /// A controller that records a `NotModelled` warning Event on each new Job that uses a feature the simulator lacks.
 #[derive(Debug, Default)]
-pub struct UnmodelledKindWarner;
+pub struct UnmodelledJobReporter;
 
-impl Controller for UnmodelledKindWarner {
+impl Controller for UnmodelledJobReporter {
     fn name(&self) -> &'static str {
         "simulator"
     }

@@ -49,7 +49,7 @@ fn is_selected_by(object: &Value, owner: &Value) -> bool {
 ///
 /// Adopts each orphan that matches the owner's selector, after editing it with `before_adoption`. Releases each
 /// dependent that no longer matches.
-pub(super) fn claim_dependents(
+pub(super) fn adopt_and_release_dependents(
     cluster: &mut ControllerClient,
     owner: &Value,
     resource: &Resource,
@@ -120,7 +120,7 @@ pub(super) fn create_pods(
                 let message = format!("Created pod: {}", pod.name());
                 cluster.record_event(owner, "SuccessfulCreate", &message);
             }
-            Err(error) if is_namespace_terminating(&error) => return Ok(()),
+            Err(error) if is_namespace_terminating_error(&error) => return Ok(()),
             Err(error) => {
                 cluster.record_warning(owner, "FailedCreate", &format!("Error creating: {error}"));
                 return Err(error);
@@ -130,7 +130,7 @@ pub(super) fn create_pods(
     outcome
 }
 
-pub(super) fn is_namespace_terminating(error: &ApiError) -> bool {
+pub(super) fn is_namespace_terminating_error(error: &ApiError) -> bool {
     error.details().is_some_and(|details| details["causes"][0]["reason"] == "NamespaceTerminating")
 }
 

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::{
     backoff::Backoff,
-    container_status::{ContainerExit, ContainerView, ReportedState, TerminationCause},
-    probe::{Probe, ProbeKind, ProbeSettings, ProbeTarget, UnsupportedSpec},
+    container_status::{ContainerExit, ReportedContainerStatus, ReportedState, TerminationCause},
+    probe::{Probe, ProbeKind, ProbeSettings, ProbedContainerState, UnsupportedSpec},
 };
 use crate::{controllers::object::Meta, runtime::ContainerId};
 
@@ -48,7 +48,7 @@ pub(super) struct ContainerWorker {
     pub(super) retry_at: Option<Timestamp>,
     pub(super) probes: Vec<Probe>,
     last: Option<ContainerExit>,
-    reported: ContainerView,
+    reported: ReportedContainerStatus,
 }
 
 impl ContainerWorker {
@@ -167,7 +167,7 @@ impl ContainerWorker {
 
     /// Returns the container status to report in the pod's status. The state is the one that the kubelet last observed.
     /// The `started` and `ready` flags reflect the current probe results.
-    pub(super) fn reported_status(&self) -> ContainerView {
+    pub(super) fn reported_status(&self) -> ReportedContainerStatus {
         let mut view = self.reported.clone();
         let running = match view.state {
             ReportedState::Running { id, .. } => self.running_container_id().filter(|it| *it == id),
@@ -199,10 +199,14 @@ impl ContainerWorker {
     }
 
     /// Returns the container to probe, or `None` if it is not running or the kubelet has not yet seen it start.
-    pub(super) fn probe_target(&self, terminating: bool) -> Option<ProbeTarget> {
+    pub(super) fn container_state_for_probe(
+        &self,
+        terminating: bool,
+    ) -> Option<ProbedContainerState> {
         let ReportedState::Running { id, since } = self.reported.state else { return None };
         let started = self.is_started(id);
-        let target = ProbeTarget { container: id, running_since: since, started, terminating };
+        let target =
+            ProbedContainerState { container: id, running_since: since, started, terminating };
         (self.running_container_id() == Some(id)).then_some(target)
     }
 
@@ -224,8 +228,8 @@ impl ContainerWorker {
     }
 }
 
-fn container_creating_status() -> ContainerView {
+fn container_creating_status() -> ReportedContainerStatus {
     let state =
         ReportedState::Waiting { reason: "ContainerCreating".to_owned(), message: String::new() };
-    ContainerView { state, last: None, restarts: 0, ready: false, started: false }
+    ReportedContainerStatus { state, last: None, restarts: 0, ready: false, started: false }
 }

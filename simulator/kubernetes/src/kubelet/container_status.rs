@@ -51,7 +51,7 @@ pub enum ReportedState {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ContainerView {
+pub struct ReportedContainerStatus {
     pub state: ReportedState,
     /// The previous termination, reported as `lastState`.
     pub last: Option<ContainerExit>,
@@ -62,7 +62,7 @@ pub struct ContainerView {
     pub started: bool,
 }
 
-pub(super) fn container_status(container: &Value, view: &ContainerView) -> Value {
+pub(super) fn container_status(container: &Value, view: &ReportedContainerStatus) -> Value {
     let image = container.text("/image");
     let mut status = json!({
         "name": container.text("/name"), "image": image, "imageID": "", "ready": view.ready,
@@ -138,7 +138,7 @@ mod tests {
     fn status_reports_state_last_termination_and_restart_count() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let reason = "CrashLoopBackOff".to_owned();
-        let crashing = ContainerView {
+        let crashing = ReportedContainerStatus {
             state: ReportedState::Waiting { reason, message: String::new() },
             last: Some(ContainerExit {
                 id: ContainerId(1),

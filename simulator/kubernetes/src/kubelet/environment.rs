@@ -59,7 +59,7 @@ pub fn resolve_env(
     container: &Value,
     addresses: &PodAddresses,
 ) -> Result<BTreeMap<String, String>, ContainerConfigError> {
-    let mut all = service_links(api, pod);
+    let mut all = service_link_env_vars(api, pod);
     for source in container.items("/envFrom") {
         all.extend(resolve_env_from(api, pod, source)?);
     }
@@ -220,7 +220,7 @@ fn resolve_env_from(
 
 /// Returns the environment variables that give a pod the addresses of Services, such as `KUBERNETES_SERVICE_HOST`. They
 /// cover the API server and, unless `enableServiceLinks` is false, the Services in the pod's namespace.
-fn service_links(api: &ApiServer, pod: &Value) -> BTreeMap<String, String> {
+fn service_link_env_vars(api: &ApiServer, pod: &Value) -> BTreeMap<String, String> {
     let mut links = BTreeMap::new();
     if let Some(api_service) = api.get(&SERVICES, "default", "kubernetes") {
         add_service_link(&mut links, &api_service);

@@ -67,7 +67,7 @@ impl NodePowerState {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct PodLocation {
+struct PodWorkerKey {
     node: String,
     pod_uid: String,
 }
@@ -89,14 +89,14 @@ pub struct Kubelets {
     timings: Timings,
     draw: DelaySampler,
     nodes: BTreeMap<String, Kubelet>,
-    syncs: DelayQueue<PodLocation>,
-    running: BTreeMap<ContainerId, PodLocation>,
+    syncs: DelayQueue<PodWorkerKey>,
+    running: BTreeMap<ContainerId, PodWorkerKey>,
     token: u64,
 }
 
 /// The IDs of a container's two most recent instances, for `kubectl logs`. Each restart creates a new instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ContainerRuns {
+pub struct RecentContainerIds {
     /// The ID of the container's most recent instance, whether it is running or has exited.
     pub latest: Option<ContainerId>,
     /// The ID of the container's previous instance, which `kubectl logs --previous` reads.
@@ -159,7 +159,7 @@ impl Kubelets {
         let Some(node) = pods::node_name(&change.object) else { return };
         let Some(kubelet) = self.nodes.get_mut(node) else { return };
         let location =
-            PodLocation { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
+            PodWorkerKey { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
         let at = now + self.draw.sample_delay(self.timings.kubelet);
         match kubelet.pods.get_mut(&location.pod_uid) {
             Some(worker) if has_seen_pod_version(worker, change) => return,
@@ -207,13 +207,18 @@ impl Kubelets {
     /// Returns the IDs of a container's two most recent instances. If a pod was deleted and recreated under the same
     /// name, prefers the pod that still exists.
     #[must_use]
-    pub fn container_runs(&self, namespace: &str, pod: &str, container: &str) -> ContainerRuns {
+    pub fn recent_container_ids(
+        &self,
+        namespace: &str,
+        pod: &str,
+        container: &str,
+    ) -> RecentContainerIds {
         let named =
             |worker: &&PodWorker| worker.pod.namespace() == namespace && worker.pod.name() == pod;
         let workers = self.nodes.values().flat_map(|kubelet| kubelet.pods.values());
         let worker = workers.filter(named).max_by_key(|worker| !worker.removed);
         let found = worker.and_then(|it| it.containers.iter().find(|run| run.name == container));
-        found.map_or(ContainerRuns::default(), |worker| ContainerRuns {
+        found.map_or(RecentContainerIds::default(), |worker| RecentContainerIds {
             latest: worker.latest_container_id(),
             previous: worker.previous_container_id(),
         })
@@ -253,7 +258,7 @@ impl Kubelets {
             }
         }
         for pod_uid in uids {
-            let location = PodLocation { node: node.to_owned(), pod_uid };
+            let location = PodWorkerKey { node: node.to_owned(), pod_uid };
             self.syncs.cancel(&location);
             if power.is_kubelet_running() {
                 self.with_pod_worker(
@@ -285,7 +290,8 @@ impl Kubelets {
     fn resync_node_pods(&mut self, api: &ApiServer, node: &str, now: Timestamp) {
         for pod in api.list(&PODS, None) {
             if pods::node_name(&pod) == Some(node) {
-                let location = PodLocation { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
+                let location =
+                    PodWorkerKey { node: node.to_owned(), pod_uid: pod.uid().to_owned() };
                 self.syncs.add(location, now);
             }
         }
@@ -330,7 +336,7 @@ impl Kubelets {
         runtime: &mut dyn ContainerRuntime,
         trace_entries: &mut Vec<TraceEntry>,
         now: Timestamp,
-        location: &PodLocation,
+        location: &PodWorkerKey,
         work: impl FnOnce(&mut PodWorker, &mut PodContext),
     ) {
         let Some(kubelet) = self.nodes.get_mut(&location.node) else { return };

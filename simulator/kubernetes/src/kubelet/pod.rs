@@ -9,11 +9,11 @@ use serde_json::Value;
 
 use super::{
     container::ContainerWorker,
-    container_status::{ContainerView, TerminationCause},
+    container_status::{ReportedContainerStatus, TerminationCause},
     environment::PodAddresses,
     pod_context::PodContext,
     probe::UnsupportedSpec,
-    programless::effective_pod,
+    programless::pod_adapted_to_runtime,
     status::{self, PodView},
     volumes,
 };
@@ -73,7 +73,7 @@ impl PodWorker {
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers: new_container_workers(&effective_pod(&pod, context.runtime), now),
+            containers: new_container_workers(&pod_adapted_to_runtime(&pod, context.runtime), now),
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -164,7 +164,7 @@ impl PodWorker {
     }
 
     fn mount_volumes(&mut self, context: &mut PodContext, previous_failures: u32) {
-        let pod = effective_pod(&self.pod, context.runtime);
+        let pod = pod_adapted_to_runtime(&self.pod, context.runtime);
         match volumes::resolve_volumes(context.cluster.api(), &pod, &self.addresses(context)) {
             Ok(volumes) => {
                 self.volumes = volumes;
@@ -272,7 +272,7 @@ impl PodWorker {
         }
     }
 
-    fn container_views(&self, range: Range<usize>) -> Vec<ContainerView> {
+    fn reported_container_statuses(&self, range: Range<usize>) -> Vec<ReportedContainerStatus> {
         self.containers[range].iter().map(ContainerWorker::reported_status).collect()
     }
 
@@ -284,7 +284,7 @@ impl PodWorker {
     fn refresh_mounted_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let (api, addresses) = (context.cluster.api(), self.addresses(context));
-        let pod = effective_pod(&self.pod, context.runtime);
+        let pod = pod_adapted_to_runtime(&self.pod, context.runtime);
         let Ok(fresh) = volumes::resolve_volumes(api, &pod, &addresses) else { return };
         if fresh == self.volumes {
             return;
@@ -296,7 +296,7 @@ impl PodWorker {
             let Ok(mounts) = volumes::container_mounts(spec, &self.volumes) else { continue };
             for (path, volume) in mounts {
                 if let Volume::Files(files) = volume
-                    && volumes::receives_updates(spec, &path)
+                    && volumes::mount_receives_volume_updates(spec, &path)
                 {
                     context.runtime.refresh_files(id, &path, &files);
                 }
@@ -310,8 +310,8 @@ impl PodWorker {
         }
         let now = context.now();
         let mut view = PodView {
-            inits: self.container_views(0..self.inits),
-            containers: self.container_views(self.inits..self.containers.len()),
+            inits: self.reported_container_statuses(0..self.inits),
+            containers: self.reported_container_statuses(self.inits..self.containers.len()),
             ip: self.ip.map(|ip| ip.to_string()),
             sandbox: self.sandbox,
             host_ip: context.node.ip.clone(),

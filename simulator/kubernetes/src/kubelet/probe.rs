@@ -31,7 +31,7 @@ impl ProbeKind {
 
     /// Returns the name of the probe kind as it appears in events.
     #[must_use]
-    pub fn event_name(self) -> &'static str {
+    pub fn display_name(self) -> &'static str {
         match self {
             Self::Startup => "Startup",
             Self::Readiness => "Readiness",
@@ -175,7 +175,7 @@ fn resolve_port(
 
 /// The state of the probed container when a probe is due.
 #[derive(Clone, Copy, Debug)]
-pub struct ProbeTarget {
+pub struct ProbedContainerState {
     pub container: ContainerId,
     pub running_since: Timestamp,
     /// Whether the container has passed its startup probe, or has none.
@@ -236,7 +236,12 @@ impl Probe {
 
     /// Tries to start a probe attempt, and returns whether it started. The attempt must be due and the probe must be
     /// active. For example, a readiness probe is inactive until the startup probe has passed.
-    pub fn start_attempt(&mut self, target: ProbeTarget, attempt_id: u64, now: Timestamp) -> bool {
+    pub fn start_attempt(
+        &mut self,
+        target: ProbedContainerState,
+        attempt_id: u64,
+        now: Timestamp,
+    ) -> bool {
         if self.in_flight.is_some() || now < self.next {
             return false;
         }
@@ -315,9 +320,9 @@ mod tests {
         Probe::new(probe_kind, settings, timestamp_at(0))
     }
 
-    fn target(container: u64, since: i64) -> ProbeTarget {
+    fn target(container: u64, since: i64) -> ProbedContainerState {
         let (container, running_since) = (ContainerId(container), timestamp_at(since));
-        ProbeTarget { container, running_since, started: true, terminating: false }
+        ProbedContainerState { container, running_since, started: true, terminating: false }
     }
 
     fn http_get_spec(more: Value) -> Value {
@@ -404,7 +409,7 @@ mod tests {
     fn readiness_and_liveness_wait_for_the_startup_probe() {
         let mut startup = probe(ProbeKind::Startup, http_get_spec(json!({"periodSeconds": 1})));
         let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({"periodSeconds": 1})));
-        let starting = ProbeTarget { started: false, ..target(1, 0) };
+        let starting = ProbedContainerState { started: false, ..target(1, 0) };
         assert!(!readiness.start_attempt(starting, 1, timestamp_at(0)));
         assert!(startup.start_attempt(starting, 2, timestamp_at(0)));
         assert_eq!(startup.finish_attempt(2, true), Some(true));
@@ -425,7 +430,7 @@ mod tests {
 
     #[test]
     fn a_terminating_pod_is_only_probed_for_readiness() {
-        let ending = ProbeTarget { terminating: true, ..target(1, 0) };
+        let ending = ProbedContainerState { terminating: true, ..target(1, 0) };
         let mut liveness = probe(ProbeKind::Liveness, http_get_spec(json!({})));
         let mut readiness = probe(ProbeKind::Readiness, http_get_spec(json!({})));
         assert!(!liveness.start_attempt(ending, 1, timestamp_at(0)));

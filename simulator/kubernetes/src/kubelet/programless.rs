@@ -13,26 +13,29 @@ use crate::runtime::ContainerRuntime;
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
 /// The volume types that are replaced with an empty directory when no program runs in the containers.
-const EMPTY_VOLUME_SOURCES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
+const VOLUME_TYPES_MOUNTED_EMPTY: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
 /// Returns the pod that the kubelet should run. This is normally `pod` itself. If the containers of `runtime` have no
 /// program inside, it is a copy with unsupported features replaced or removed.
-pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) -> Arc<Value> {
+pub(super) fn pod_adapted_to_runtime(
+    pod: &Arc<Value>,
+    runtime: &dyn ContainerRuntime,
+) -> Arc<Value> {
     if runtime.runs_programs() {
         return Arc::clone(pod);
     }
     let mut pod = (**pod).clone();
     pod["spec"]["hostNetwork"] = false.into();
-    for container in spec_items_mut(&mut pod, "initContainers") {
+    for container in spec_array_items_mut(&mut pod, "initContainers") {
         // A native sidecar runs as an ordinary init container, which has no probes.
         container["restartPolicy"] = Value::Null;
         for kind in PROBE_KINDS {
             container[kind.spec_field()] = Value::Null;
         }
     }
-    spec_items_mut(&mut pod, "containers").for_each(simplify_probes_and_hooks);
-    for volume in spec_items_mut(&mut pod, "volumes") {
-        if EMPTY_VOLUME_SOURCES.iter().any(|source| volume[source].is_object()) {
+    spec_array_items_mut(&mut pod, "containers").for_each(simplify_probes_and_hooks);
+    for volume in spec_array_items_mut(&mut pod, "volumes") {
+        if VOLUME_TYPES_MOUNTED_EMPTY.iter().any(|source| volume[source].is_object()) {
             // Unlike an `emptyDir`, a projected volume supports `subPath`.
             *volume = json!({"name": volume["name"], "projected": {}});
         }
@@ -40,7 +43,7 @@ pub(super) fn effective_pod(pod: &Arc<Value>, runtime: &dyn ContainerRuntime) ->
     Arc::new(pod)
 }
 
-fn spec_items_mut<'a>(
+fn spec_array_items_mut<'a>(
     pod: &'a mut Value,
     field: &str,
 ) -> impl Iterator<Item = &'a mut Value> + use<'a> {

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use super::{Kubelets, NodePowerState, PodLocation};
+use super::{Kubelets, NodePowerState, PodWorkerKey};
 use crate::{api::ApiServer, controllers::client::TraceEntry, runtime::ContainerRuntime};
 
 impl Kubelets {
@@ -27,7 +27,7 @@ impl Kubelets {
                 runtime.remove_sandbox(&pod_uid);
             }
             let node = node.to_owned();
-            self.syncs.cancel(&PodLocation { node, pod_uid });
+            self.syncs.cancel(&PodWorkerKey { node, pod_uid });
         }
         self.running.retain(|_, location| location.node != node);
     }

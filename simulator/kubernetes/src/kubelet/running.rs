@@ -61,7 +61,7 @@ impl PodWorker {
             let stuck =
                 container.blocked.is_some() && container.state == ActualContainerState::Fresh;
             if stuck && container.start_at.is_none() {
-                self.retry_start(index, context);
+                self.retry_container_start(index, context);
                 continue;
             }
             let Some(end) = container.observed_exit() else {
@@ -119,7 +119,7 @@ impl PodWorker {
     }
 
     /// Retries a container that failed to start, subject to the image pull back-off.
-    fn retry_start(&mut self, index: usize, context: &mut PodContext) {
+    fn retry_container_start(&mut self, index: usize, context: &mut PodContext) {
         let now = context.now();
         let image = self.container_spec(index).text("/image").to_owned();
         let container = &mut self.containers[index];
@@ -220,7 +220,7 @@ impl PodWorker {
             context.cluster.record_container_event(&self.pod, &container.name, event, &text);
         }
         container.blocked = Some(WaitingReason { reason: failed.reason, message: failed.message });
-        self.schedule_retry(index, context);
+        self.schedule_container_start_retry(index, context);
         self.relist_at = Some(context.next_relist_time());
     }
 
@@ -236,12 +236,12 @@ impl PodWorker {
         let event = ("Warning", "Failed");
         context.cluster.record_container_event(&self.pod, &container.name, event, &text);
         container.blocked = Some(WaitingReason { reason: reason.to_owned(), message });
-        self.schedule_retry(index, context);
+        self.schedule_container_start_retry(index, context);
         self.relist_at = Some(context.next_relist_time());
     }
 
     /// Schedules a pod sync that will try again to start the container at `index`.
-    fn schedule_retry(&mut self, index: usize, context: &mut PodContext) {
+    fn schedule_container_start_retry(&mut self, index: usize, context: &mut PodContext) {
         let at = context.time_after_random_delay(SYNC_RETRY_DELAY);
         self.containers[index].retry_at = Some(at);
         self.schedule_sync(at);
@@ -251,7 +251,7 @@ impl PodWorker {
         let now = context.now();
         let terminating = self.is_terminating();
         let container = &mut self.containers[index];
-        let Some(target) = container.probe_target(terminating) else { return false };
+        let Some(target) = container.container_state_for_probe(terminating) else { return false };
         for probe in &mut container.probes {
             if probe.next_attempt_time().is_none_or(|at| at > now) {
                 continue;
@@ -317,7 +317,7 @@ impl PodWorker {
                 Ok(code) => format!("HTTP probe failed with statuscode: {code}"),
                 Err(why) => format!("Get {url:?}: {why}"),
             };
-            let message = format!("{} probe failed: {output}", purpose.event_name());
+            let message = format!("{} probe failed: {output}", purpose.display_name());
             let event = ("Warning", "Unhealthy");
             context.cluster.record_container_event(&self.pod, &container.name, event, &message);
         }
@@ -349,7 +349,7 @@ impl PodWorker {
         let grace =
             probe_grace_seconds.map_or_else(|| self.grace_period(), SignedDuration::from_secs);
         let container = &mut self.containers[index];
-        let probe = probe_kind.event_name().to_lowercase();
+        let probe = probe_kind.display_name().to_lowercase();
         let message = format!("Container {} failed {probe} probe{again}", container.name);
         let until = context.now() + grace;
         terminate_container(context, &self.pod, (container, id), &message, until);

@@ -98,7 +98,7 @@ pub(super) fn terminate_container(
     let key = (pod.namespace(), pod.name());
     context.cluster.trace(format_args!("stop {}/{} {}", key.0, key.1, container.name));
     container.stopping = true;
-    let Some(sleep) = pre_stop_sleep(pod, &container.name) else {
+    let Some(sleep) = pre_stop_sleep_duration(pod, &container.name) else {
         container.kill_at = Some(kill_deadline);
         return context.runtime.signal(id, Signal::Terminate);
     };
@@ -110,7 +110,7 @@ pub(super) fn terminate_container(
 
 /// Returns how long the container's `preStop` hook sleeps, or `None` if it has no such hook. Also returns `None` if the
 /// pod was deleted with a grace period of zero, because the kubelet then skips the hook.
-fn pre_stop_sleep(pod: &Value, container: &str) -> Option<SignedDuration> {
+fn pre_stop_sleep_duration(pod: &Value, container: &str) -> Option<SignedDuration> {
     let spec = pod.items("/spec/containers").iter().find(|it| it["name"] == container)?;
     let seconds = spec["lifecycle"]["preStop"]["sleep"]["seconds"].as_i64()?;
     (pod["metadata"]["deletionGracePeriodSeconds"] != 0).then(|| SignedDuration::from_secs(seconds))

@@ -6,16 +6,16 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::container_status::{ContainerView, ReportedState, container_status};
+use super::container_status::{ReportedContainerStatus, ReportedState, container_status};
 pub use crate::compat::kubelet_status::*;
 use crate::controllers::object::{Meta, set_condition, timestamp_to_json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
     /// The init containers, in spec order.
-    pub inits: Vec<ContainerView>,
+    pub inits: Vec<ReportedContainerStatus>,
     /// The regular containers, in spec order.
-    pub containers: Vec<ContainerView>,
+    pub containers: Vec<ReportedContainerStatus>,
     /// The pod IP. It is kept after the pod terminates.
     pub ip: Option<String>,
     pub sandbox: bool,
@@ -84,7 +84,7 @@ pub fn pod_status(pod: &Value, view: &PodView, now: Timestamp) -> Value {
     status
 }
 
-fn has_succeeded(container: &ContainerView) -> bool {
+fn has_succeeded(container: &ReportedContainerStatus) -> bool {
     matches!(&container.state, ReportedState::Terminated(ended) if ended.code == 0)
 }
 
@@ -107,7 +107,7 @@ fn init_container_statuses(pod: &Value, view: &PodView) -> Value {
 
 fn pod_phase(pod: &Value, view: &PodView) -> &'static str {
     if !is_pod_initialized(view) {
-        let failed = |it: &ContainerView| matches!(&it.state, ReportedState::Terminated(end) if end.code != 0);
+        let failed = |it: &ReportedContainerStatus| matches!(&it.state, ReportedState::Terminated(end) if end.code != 0);
         let is_final = pod["spec"]["restartPolicy"] == "Never";
         return if is_final && view.inits.iter().any(failed) { "Failed" } else { "Pending" };
     }
@@ -166,7 +166,7 @@ fn pod_conditions(pod: &Value, view: &PodView, phase: &str, now: Timestamp) -> V
         put("Initialized", false, "ContainersNotInitialized", &message);
     }
     let (ready, reason, message) = readiness_condition(pod, view, phase);
-    let unmet = unmet_readiness_gates(pod);
+    let unmet = unmet_readiness_gates_message(pod);
     if ready && !unmet.is_empty() {
         put("Ready", false, "ReadinessGatesNotReady", &unmet);
     } else {
@@ -194,7 +194,7 @@ fn readiness_condition(pod: &Value, view: &PodView, phase: &str) -> (bool, &'sta
 }
 
 /// Returns a message that lists the pod's unmet readiness gates, or an empty string if all are met.
-fn unmet_readiness_gates(pod: &Value) -> String {
+fn unmet_readiness_gates_message(pod: &Value) -> String {
     let gates = pod.items("/spec/readinessGates").iter();
     let unmet = gates.filter_map(|gate| {
         let gate = gate.text("/conditionType");
@@ -211,7 +211,7 @@ fn unmet_readiness_gates(pod: &Value) -> String {
     unmet.collect::<Vec<_>>().join(", ")
 }
 
-fn container_statuses(containers: &[Value], views: &[ContainerView]) -> Vec<Value> {
+fn container_statuses(containers: &[Value], views: &[ReportedContainerStatus]) -> Vec<Value> {
     containers.iter().zip(views).map(|(spec, view)| container_status(spec, view)).collect()
 }
 
@@ -280,7 +280,13 @@ mod tests {
         let ready = matches!(state, ReportedState::Running { .. });
         PodView {
             inits: Vec::new(),
-            containers: vec![ContainerView { state, last, restarts: 0, ready, started: ready }],
+            containers: vec![ReportedContainerStatus {
+                state,
+                last,
+                restarts: 0,
+                ready,
+                started: ready,
+            }],
             ip: Some("10.0.0.7".to_owned()),
             sandbox: true,
             host_ip: "10.9.0.1".to_owned(),
@@ -332,7 +338,7 @@ mod tests {
             let mut pod = pod(policy);
             pod["spec"]["initContainers"] = json!([{"name": "fetch", "image": "x"}]);
             let mut view = view(waiting("ContainerCreating"), None);
-            view.inits = vec![ContainerView { state, ..view.containers[0].clone() }];
+            view.inits = vec![ReportedContainerStatus { state, ..view.containers[0].clone() }];
             pod_status(&pod, &view, timestamp_at(9))
         };
         let failed = with("Never", ReportedState::Terminated(exit_with_code(1)));

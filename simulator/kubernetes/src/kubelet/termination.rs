@@ -12,7 +12,7 @@ const MAX_LOG_FALLBACK_BYTES: usize = 2048;
 const MAX_TERMINATION_LOG_BYTES: usize = 4096;
 /// The maximum combined size of a pod's termination messages, in bytes.
 const MAX_POD_MESSAGE_BYTES: usize = 12 * 1024;
-const MAX_LOG_LINES: usize = 80;
+const MAX_LOG_FALLBACK_LINES: usize = 80;
 
 /// Returns a container's termination message, which may be empty. `termination_log` is the content of
 /// `/dev/termination-log`. `container_count` is the number of containers in the pod, which share one size limit for
@@ -30,7 +30,7 @@ pub(super) fn termination_message(
             return String::new();
         }
         let lines = log();
-        let tail = &lines[lines.len().saturating_sub(MAX_LOG_LINES)..];
+        let tail = &lines[lines.len().saturating_sub(MAX_LOG_FALLBACK_LINES)..];
         let text = tail.iter().flat_map(|line| [line.as_str(), "\n"]).collect();
         last_bytes(text, MAX_LOG_FALLBACK_BYTES)
     } else {

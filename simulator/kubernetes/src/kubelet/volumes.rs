@@ -124,7 +124,7 @@ fn mount_single_file(mounts: &mut BTreeMap<String, Volume>, path: &str, content:
 
 /// Whether the mount at `path` receives updates to its volume. A `subPath` mount never does.
 #[must_use]
-pub fn receives_updates(container: &Value, path: &str) -> bool {
+pub fn mount_receives_volume_updates(container: &Value, path: &str) -> bool {
     container.items("/volumeMounts").iter().any(|mount| {
         mount.text("/mountPath").trim_end_matches('/') == path && mount.text("/subPath").is_empty()
     })
@@ -358,7 +358,7 @@ mod tests {
         let found = container_mounts(&container, &volumes).unwrap();
         assert_eq!(found["/etc/etcd"], single_file_volume("etcd.yaml", "a"));
         assert_eq!(found["/data"], Volume::Scratch);
-        assert!(receives_updates(&container, "/data"));
-        assert!(!receives_updates(&container, "/etc/etcd"));
+        assert!(mount_receives_volume_updates(&container, "/data"));
+        assert!(!mount_receives_volume_updates(&container, "/etc/etcd"));
     }
 }

@@ -19,4 +19,4 @@ pub use ownership::{
 pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
 pub use structural::{ErrorKind, FieldError, SchemaError, StructuralSchema};
 pub use types::{Scalar, TypeSchema};
-pub(crate) use types::{recorded_schemas, ref_name};
+pub(crate) use types::{recorded_schemas, referenced_schema_name};

@@ -37,7 +37,7 @@ pub(super) fn set_simulated_time(now: Duration) {
 }
 
 /// Returns the number of `getrandom` calls on this thread since [`enable_simulation_on_thread`].
-pub(super) fn getrandom_calls() -> u64 {
+pub(super) fn getrandom_call_count() -> u64 {
     GETRANDOM_CALLS.get()
 }
 
@@ -50,7 +50,7 @@ pub(super) fn read_kernel_clock() -> Duration {
 }
 
 /// Advances `state` and returns the next number of the SplitMix64 generator. All simulated randomness derives from it.
-pub(super) fn splitmix(state: &mut u64) -> u64 {
+pub(super) fn next_splitmix64(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *state;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -78,7 +78,7 @@ pub(super) unsafe extern "C" fn getrandom(
     // SAFETY: the caller promises `length` writable bytes, and u8 needs no alignment.
     let bytes = unsafe { slice::from_raw_parts_mut(buffer.cast::<MaybeUninit<u8>>(), length) };
     for chunk in bytes.chunks_mut(8) {
-        let drawn = splitmix(&mut state).to_le_bytes();
+        let drawn = next_splitmix64(&mut state).to_le_bytes();
         for (byte, drawn) in chunk.iter_mut().zip(drawn) {
             byte.write(drawn);
         }
@@ -89,7 +89,7 @@ pub(super) unsafe extern "C" fn getrandom(
 }
 
 /// The function pointer type of libc's `syscall`: a system call number and six arguments.
-type Syscall =
+type SyscallFn =
     unsafe extern "C" fn(c_long, c_long, c_long, c_long, c_long, c_long, c_long) -> c_long;
 
 /// Makes a system call on x86-64 and returns its result or a negated errno.
@@ -201,6 +201,6 @@ pub(super) unsafe extern "C" fn clock_gettime(
 #[used]
 static KEEP_LIBC_OVERRIDES_LINKED: (
     unsafe extern "C" fn(*mut libc::c_void, libc::size_t, libc::c_uint) -> libc::ssize_t,
-    Syscall,
+    SyscallFn,
     unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int,
 ) = (getrandom, syscall, clock_gettime);

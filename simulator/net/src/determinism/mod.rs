@@ -180,7 +180,9 @@ fn build_runtime(seed: Seed, net: &SimNet) -> Result<Runtime, NotDeterministic> 
         // A panic in a spawned task would otherwise end only that task, and the run would go on.
         .unhandled_panic(UnhandledPanic::ShutdownRuntime);
     let start = process::RuntimeStartInstant::now();
-    net.add_task_hooks(&mut builder, move || start.sync_with_tokio(SIMULATION_EPOCH));
+    net.add_task_hooks(&mut builder, move || {
+        start.sync_simulated_time_with_tokio(SIMULATION_EPOCH)
+    });
     builder.build().map_err(NotDeterministic::Thread)
 }
 

@@ -22,9 +22,9 @@ thread_local! {
 }
 
 /// Supplies the seeds for `ahash` hashers. Seeds are deterministic on a simulation thread, and random on other threads.
-struct AhashSource;
+struct AhashSeedSource;
 
-impl ahash::random_state::RandomSource for AhashSource {
+impl ahash::random_state::RandomSource for AhashSeedSource {
     fn gen_hasher_seed(&self) -> usize {
         match NEXT_AHASH_SEED.get() {
             Some(drawn) => {
@@ -39,7 +39,7 @@ impl ahash::random_state::RandomSource for AhashSource {
 pub(super) fn seed_ahash() -> Result<(), NotDeterministic> {
     static IS_AHASH_SEEDED: OnceLock<bool> = OnceLock::new();
     let in_time = IS_AHASH_SEEDED.get_or_init(|| {
-        let set = ahash::random_state::set_random_source(AhashSource).is_ok();
+        let set = ahash::random_state::set_random_source(AhashSeedSource).is_ok();
         // The first `RandomState` initializes ahash's process-wide keys, so create it with fixed entropy.
         let sealed = thread::spawn(|| {
             interpose::enable_simulation_on_thread(0, Duration::ZERO);
@@ -73,9 +73,9 @@ pub(super) fn init_simulation_thread(seed: Seed, epoch: Duration) -> Result<(), 
     interpose::enable_simulation_on_thread(seed.derive("entropy").0, epoch);
     NEXT_AHASH_SEED.set(Some(0));
     fastrand::seed(seed.derive("fastrand").0);
-    let before = interpose::getrandom_calls();
+    let before = interpose::getrandom_call_count();
     let _keys = RandomState::new();
-    if interpose::getrandom_calls() == before {
+    if interpose::getrandom_call_count() == before {
         return Err(NotDeterministic::Entropy);
     }
     #[expect(clippy::disallowed_methods, reason = "verifies that the system clock is simulated")]
@@ -98,7 +98,7 @@ impl RuntimeStartInstant {
     }
 
     /// Sets this thread's simulated system time to `epoch` plus the time elapsed in tokio. Call it inside the runtime.
-    pub(super) fn sync_with_tokio(self, epoch: Duration) {
+    pub(super) fn sync_simulated_time_with_tokio(self, epoch: Duration) {
         interpose::set_simulated_time(epoch + self.0.elapsed());
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use rand::{SeedableRng, rngs::SmallRng};
 
-use super::interpose::splitmix;
+use super::interpose::next_splitmix64;
 
 /// The seed from which all randomness in a simulation is derived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,10 +17,10 @@ impl Seed {
     #[must_use]
     pub fn derive(self, name: &str) -> Self {
         let mut state = self.0;
-        let mut derived = splitmix(&mut state);
+        let mut derived = next_splitmix64(&mut state);
         for byte in name.bytes() {
             state ^= u64::from(byte);
-            derived ^= splitmix(&mut state);
+            derived ^= next_splitmix64(&mut state);
         }
         Self(derived)
     }

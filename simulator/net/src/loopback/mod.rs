@@ -126,7 +126,7 @@ impl Net for LoopbackNet {
     }
 
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>> {
-        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot(host));
+        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot_id(host));
         let address = SocketAddr::new(self.ip(host), port);
         Box::pin(async move {
             let listen = || {
@@ -144,7 +144,7 @@ impl Net for LoopbackNet {
     }
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
-        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot(from));
+        let (shared, boot) = (Arc::clone(&self.shared), self.shared.hosts.current_boot_id(from));
         let own = self.ip(from);
         // Map 127.0.0.1 to the host's own address; the real 127.0.0.1 would be a different host.
         let ip = if to.ip() == Ipv4Addr::LOCALHOST { own } else { to.ip() };
@@ -161,7 +161,7 @@ impl Net for LoopbackNet {
             return;
         }
         self.shared.faults.send_if_modified(|faults| faults.lost.remove(&host));
-        let root = self.shared.hosts.wrap_task(self.shared.hosts.current_boot(host), task);
+        let root = self.shared.hosts.wrap_task(self.shared.hosts.current_boot_id(host), task);
         self.shared.hosts.register_task(host, self.shared.runtime.spawn(root).abort_handle());
     }
 

@@ -23,7 +23,7 @@ use tokio::{
 use super::LoopbackNetState;
 use crate::{
     AcceptFuture, HostId, Listener, Stream,
-    hosts::{Boot, HostRunState},
+    hosts::{HostBootId, HostRunState},
 };
 
 #[derive(Default)]
@@ -46,24 +46,24 @@ impl SocketRegistry {
         }
     }
 
-    fn open_sockets(&self) -> Vec<Arc<dyn Socket>> {
+    fn list_open_sockets(&self) -> Vec<Arc<dyn Socket>> {
         self.0.lock().sockets.values().filter_map(Weak::upgrade).collect()
     }
 
     /// Closes all sockets of `host`. Peers see a connection reset.
     pub(super) fn close_host_sockets(&self, host: HostId) {
-        self.open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.abort());
+        self.list_open_sockets().iter().filter(|it| it.host() == host).for_each(|it| it.abort());
     }
 
     /// Makes reads hang on all existing connections to `peer`, to simulate that its machine went down. These
     /// connections never receive data again.
     pub(super) fn stop_reads_from(&self, peer: HostId) {
-        let sockets = self.open_sockets();
+        let sockets = self.list_open_sockets();
         sockets.iter().filter(|it| it.peer() == Some(peer)).for_each(|it| it.stop_reads());
     }
 
     pub(super) fn wake_all(&self) {
-        self.open_sockets().iter().for_each(|socket| socket.wake());
+        self.list_open_sockets().iter().for_each(|socket| socket.wake());
     }
 }
 
@@ -94,7 +94,7 @@ impl AbruptClose for TcpListener {
 
 struct TrackedSocket<T> {
     shared: Arc<LoopbackNetState>,
-    boot: Boot,
+    boot: HostBootId,
     peer: Option<HostId>,
     /// The socket, or `None` after a fault has closed it.
     inner: Mutex<Option<T>>,
@@ -103,7 +103,12 @@ struct TrackedSocket<T> {
 }
 
 impl<T: AbruptClose + 'static> TrackedSocket<T> {
-    fn new(shared: Arc<LoopbackNetState>, boot: Boot, peer: Option<HostId>, inner: T) -> Arc<Self> {
+    fn new(
+        shared: Arc<LoopbackNetState>,
+        boot: HostBootId,
+        peer: Option<HostId>,
+        inner: T,
+    ) -> Arc<Self> {
         let open = Arc::new(Self {
             shared: Arc::clone(&shared),
             boot,
@@ -185,7 +190,7 @@ pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 /// the remote host, or `None` if the remote end is outside this network.
 pub(super) fn wrap_stream(
     network: Arc<LoopbackNetState>,
-    boot: Boot,
+    boot: HostBootId,
     peer: Option<HostId>,
     stream: TcpStream,
 ) -> LoopbackStream {
@@ -195,7 +200,7 @@ pub(super) fn wrap_stream(
 impl LoopbackStream {
     /// Returns the simulated result of writing `length` bytes to a peer whose machine went down. Returns `None` if the
     /// machine has stayed up during this connection. The caller must then do a real write.
-    fn write_to_lost_peer(&self, length: usize) -> Option<io::Result<usize>> {
+    fn simulate_write_after_peer_crash(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {
             return None;
@@ -229,7 +234,7 @@ impl AsyncWrite for LoopbackStream {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if let Some(result) = self.write_to_lost_peer(buffer.len()) {
+        if let Some(result) = self.simulate_write_after_peer_crash(buffer.len()) {
             return Poll::Ready(result);
         }
         self.0.poll(context, |stream, context| Pin::new(stream).poll_write(context, buffer))
@@ -247,7 +252,11 @@ impl AsyncWrite for LoopbackStream {
 pub(super) struct LoopbackListener(Arc<TrackedSocket<TcpListener>>);
 
 impl LoopbackListener {
-    pub(super) fn new(shared: Arc<LoopbackNetState>, boot: Boot, listener: TcpListener) -> Self {
+    pub(super) fn new(
+        shared: Arc<LoopbackNetState>,
+        boot: HostBootId,
+        listener: TcpListener,
+    ) -> Self {
         Self(TrackedSocket::new(shared, boot, None, listener))
     }
 }

@@ -109,7 +109,7 @@ impl Links {
         whole + if up { Duration::from_millis(1) } else { Duration::ZERO }
     }
 
-    pub(super) fn pop_arrived(&mut self, now: Instant) -> Option<Packet> {
+    pub(super) fn pop_arrived_packet(&mut self, now: Instant) -> Option<Packet> {
         self.retransmission.remove_expired(now);
         loop {
             let next = self.in_flight.first_entry()?;
@@ -186,7 +186,7 @@ impl Links {
         let concerns = |(from, to): &SourceAndDestination| *from == ip || *to == ip;
         self.cut.retain(|direction, _| !concerns(direction));
         self.extra_latency.retain(|direction, _| !concerns(direction));
-        self.retransmission.clear_host(ip);
+        self.retransmission.remove_timers_for_host(ip);
         self.silent.insert(ip);
         self.lost.remove(&ip);
     }
@@ -225,7 +225,7 @@ mod tests {
             Transport::Udp(datagram) => datagram.src_port,
             Transport::Tcp(_) => unreachable!("these tests send datagrams"),
         };
-        std::iter::from_fn(|| links.pop_arrived(at)).map(number).collect()
+        std::iter::from_fn(|| links.pop_arrived_packet(at)).map(number).collect()
     }
 
     #[test]

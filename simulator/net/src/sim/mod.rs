@@ -37,7 +37,7 @@ use self::{
 };
 use super::{
     BoxFuture, ConnectionFilter, GIGABIT_BYTES_PER_SEC, HostId, KillMode, Listener, Net, Stream,
-    hosts::{Boot, Hosts},
+    hosts::{HostBootId, Hosts},
 };
 use crate::trace::Trace;
 use task_tracker::TaskTracker;
@@ -98,7 +98,7 @@ impl SimNet {
     #[must_use]
     pub fn new(options: SimNetOptions) -> Self {
         let shared = SimNetState {
-            hosts: Hosts::new(host_addresses(options)),
+            hosts: Hosts::new(host_address_pool(options)),
             tracker: TaskTracker::default(),
             switch: Mutex::new(None),
             wake: PacketForwardingWaker::default(),
@@ -127,7 +127,7 @@ impl SimNet {
                 enter.before_poll(task.id());
             })
             .on_after_task_poll(move |_| leave.after_poll())
-            .on_task_terminate(move |task| ended.on_terminate(task.id()));
+            .on_task_terminate(move |task| ended.on_task_terminated(task.id()));
     }
 
     /// Starts the network on this thread. Call this method inside the tokio runtime that was built with
@@ -137,7 +137,7 @@ impl SimNet {
     /// If another simulated network is installed on this thread.
     pub fn install(&self, random: SmallRng, trace: Trace) {
         let links = Links::new(self.options.latency, random);
-        *self.shared.switch.lock() = Some(Switch::install(host_addresses(self.options), links));
+        *self.shared.switch.lock() = Some(Switch::install(host_address_pool(self.options), links));
         *self.shared.trace.lock() = Some(trace);
         tokio::spawn(PacketForwardingTask::new(Arc::clone(&self.shared)));
     }
@@ -158,8 +158,8 @@ impl SimNet {
     #[must_use]
     pub fn leaked_tasks(&self) -> Vec<LeakedTasks> {
         let mut count = std::collections::BTreeMap::<HostId, usize>::new();
-        for boot in self.shared.tracker.boots_of_live_tasks() {
-            if self.shared.hosts.current_boot(boot.host) != boot {
+        for boot in self.shared.tracker.owners_of_live_tasks() {
+            if self.shared.hosts.current_boot_id(boot.host) != boot {
                 *count.entry(boot.host).or_default() += 1;
             }
         }
@@ -217,10 +217,10 @@ impl SimNet {
 
     /// Returns the IDs needed to open a socket on `host`. The [`KernelId`] selects the host's simulated TCP stack. The
     /// [`Boot`] identifies one run of the host, so that the socket fails when that run ends.
-    fn kernel_and_boot(&self, host: HostId) -> (KernelId, Boot) {
+    fn socket_owner_ids(&self, host: HostId) -> (KernelId, HostBootId) {
         let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,
-            _ => self.shared.hosts.current_boot(host),
+            _ => self.shared.hosts.current_boot_id(host),
         };
         let ip = self.shared.hosts.ip(host);
         (self.shared.with_switch(|switch| switch.kernel_id_for_ip(ip)), boot)
@@ -257,12 +257,12 @@ impl Net for SimNet {
     }
 
     fn bind(&self, host: HostId, port: u16) -> BoxFuture<io::Result<Box<dyn Listener>>> {
-        let (kernel, boot) = self.kernel_and_boot(host);
+        let (kernel, boot) = self.socket_owner_ids(host);
         Box::pin(socket::bind(Arc::clone(&self.shared), kernel, boot, port))
     }
 
     fn connect(&self, from: HostId, to: SocketAddr) -> BoxFuture<io::Result<Stream>> {
-        let (kernel, boot) = self.kernel_and_boot(from);
+        let (kernel, boot) = self.socket_owner_ids(from);
         // Use the host's own address for loopback connections, so that killing the host finds both ends.
         let ip = if to.ip().is_loopback() { self.ip(from) } else { to.ip() };
         let to = SocketAddr::new(ip, to.port());
@@ -279,7 +279,7 @@ impl Net for SimNet {
         }
         let ip = self.ip(host);
         self.shared.with_switch(|switch| switch.links.mark_host_up(ip));
-        let boot = self.shared.hosts.current_boot(host);
+        let boot = self.shared.hosts.current_boot_id(host);
         let root = self.shared.hosts.wrap_task(boot, task);
         let handle = self.shared.tracker.with_boot(boot, || tokio::spawn(root).abort_handle());
         self.shared.hosts.register_task(host, handle);
@@ -365,7 +365,7 @@ impl SimNetState {
 }
 
 /// Returns the host addresses, starting at 10.244.0.10 as in a typical pod network.
-fn host_addresses(options: SimNetOptions) -> impl Iterator<Item = Ipv4Addr> {
+fn host_address_pool(options: SimNetOptions) -> impl Iterator<Item = Ipv4Addr> {
     let first = u32::from(Ipv4Addr::new(10, 244, 0, 10));
     (0..u32::from(options.addresses)).map(move |index| Ipv4Addr::from(first + index))
 }

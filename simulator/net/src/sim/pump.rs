@@ -51,7 +51,7 @@ impl PacketForwardingTask {
     ///
     /// `None` means: yield to other tasks, then call again immediately. This lets the tasks that just received data
     /// write their replies before the ACKs for that data are sent.
-    fn move_packets(&mut self) -> Option<NextWakeup> {
+    fn deliver_and_send_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {
             let delivered = switch.deliver_due_packets(now);
@@ -61,7 +61,7 @@ impl PacketForwardingTask {
             }
             let changed = shared.wake.set.swap(false, Ordering::Relaxed);
             if changed || delivered || std::mem::take(&mut self.waited) {
-                switch.forward_outgoing(now);
+                switch.forward_outgoing_packets(now);
             }
             match switch.links.next_arrival() {
                 Some(at) if at <= now => None,
@@ -83,7 +83,7 @@ impl Future for PacketForwardingTask {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         *self.shared.wake.pump.lock() = Some(context.waker().clone());
-        match self.move_packets() {
+        match self.deliver_and_send_packets() {
             None => context.waker().wake_by_ref(),
             Some(NextWakeup::Never) => {}
             Some(NextWakeup::At(at)) => {

@@ -63,7 +63,7 @@ impl RetransmitTimers {
         self.0.is_empty()
     }
 
-    pub(super) fn clear_host(&mut self, ip: IpAddr) {
+    pub(super) fn remove_timers_for_host(&mut self, ip: IpAddr) {
         let concerns = |(local, peer): &ConnectionAddrs| local.ip() == ip || peer.ip() == ip;
         self.0.retain(|end, _| !concerns(end));
     }

@@ -19,7 +19,7 @@ use turmoil_net::shim::tokio::net::{TcpListener, TcpStream};
 use super::{SimNetState, switch::KernelId};
 use crate::{
     AcceptFuture, Listener, Stream,
-    hosts::{Boot, HostRunState},
+    hosts::{HostBootId, HostRunState},
 };
 
 /// A simulated socket, paired with the kernel (one host's TCP stack) that owns it. `S` is a turmoil-net listener,
@@ -27,13 +27,18 @@ use crate::{
 pub(super) struct KernelSocket<S> {
     shared: Arc<SimNetState>,
     kernel: KernelId,
-    boot: Boot,
+    boot: HostBootId,
     /// The wrapped socket. It is `None` only during `Drop`.
     inner: Option<S>,
 }
 
 impl<S> KernelSocket<S> {
-    pub(super) fn new(shared: Arc<SimNetState>, kernel: KernelId, boot: Boot, inner: S) -> Self {
+    pub(super) fn new(
+        shared: Arc<SimNetState>,
+        kernel: KernelId,
+        boot: HostBootId,
+        inner: S,
+    ) -> Self {
         Self { shared, kernel, boot, inner: Some(inner) }
     }
 
@@ -71,7 +76,7 @@ impl<S> Drop for KernelSocket<S> {
 impl SimNetState {
     /// Returns `Ready` if the host identified by `boot` is running, and may therefore open a socket. Returns `Pending`
     /// while the host is paused, and forever after it is killed.
-    fn poll_may_open_socket(&self, boot: Boot, context: &Context<'_>) -> Poll<()> {
+    fn poll_may_open_socket(&self, boot: HostBootId, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             HostRunState::Open => Poll::Ready(()),
             // Do not return an error for a dead host: a task that outlived the host could retry in a busy loop.
@@ -85,7 +90,7 @@ type DialFuture = Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
 pub(super) async fn dial(
     shared: Arc<SimNetState>,
     kernel: KernelId,
-    boot: Boot,
+    boot: HostBootId,
     to: SocketAddr,
 ) -> io::Result<Stream> {
     let future: DialFuture = Box::pin(TcpStream::connect(to));
@@ -104,7 +109,7 @@ pub(super) async fn dial(
 pub(super) async fn bind(
     shared: Arc<SimNetState>,
     kernel: KernelId,
-    boot: Boot,
+    boot: HostBootId,
     port: u16,
 ) -> io::Result<Box<dyn Listener>> {
     poll_fn(|context| shared.poll_may_open_socket(boot, context)).await;

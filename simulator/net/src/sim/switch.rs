@@ -66,14 +66,14 @@ impl Switch {
     /// send, such as ACKs.
     pub(super) fn deliver_due_packets(&mut self, now: Instant) -> bool {
         let mut may_respond = false;
-        while let Some(packet) = self.links.pop_arrived(now) {
+        while let Some(packet) = self.links.pop_arrived_packet(now) {
             may_respond |= self.flow.on_arrival(&packet);
             self.deliver(now, packet);
         }
         may_respond
     }
 
-    pub(super) fn forward_outgoing(&mut self, now: Instant) {
+    pub(super) fn forward_outgoing_packets(&mut self, now: Instant) {
         self.guard.egress_all(&mut self.outgoing);
         for packet in self.outgoing.drain(..) {
             self.workarounds.on_send(&packet);
@@ -87,7 +87,7 @@ impl Switch {
     fn flush_packets(&mut self, now: Instant) {
         loop {
             self.deliver_due_packets(now);
-            self.forward_outgoing(now);
+            self.forward_outgoing_packets(now);
             if self.links.next_arrival().is_none_or(|at| at > now) {
                 return;
             }
@@ -96,7 +96,7 @@ impl Switch {
 
     fn deliver(&mut self, now: Instant, packet: Packet) {
         if self.workarounds.is_reset_before_syn_ack(&packet) {
-            self.forward_outgoing(now);
+            self.forward_outgoing_packets(now);
         }
         match self.workarounds.on_arrival(&packet) {
             PacketArrivalAction::Deliver => {}

@@ -15,7 +15,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::task::Id;
 
-use crate::{HostId, hosts::Boot};
+use crate::{HostId, hosts::HostBootId};
 
 /// A hasher that uses a task ID as its own hash, since task IDs are already unique.
 #[derive(Default)]
@@ -37,8 +37,8 @@ impl Hasher for TaskIdHasher {
 
 #[derive(Default)]
 struct TrackerState {
-    current: Option<Boot>,
-    tasks: HashMap<Id, Boot, BuildHasherDefault<TaskIdHasher>>,
+    current: Option<HostBootId>,
+    tasks: HashMap<Id, HostBootId, BuildHasherDefault<TaskIdHasher>>,
     polls: u64,
 }
 
@@ -48,13 +48,13 @@ pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
 
 impl TaskTracker {
     /// Returns the [`Boot`] (one run of a host) that the current task belongs to, or `None` for a task without a host.
-    pub(super) fn current_boot(&self) -> Option<Boot> {
+    pub(super) fn current_boot(&self) -> Option<HostBootId> {
         self.0.lock().current
     }
 
     /// Runs `action` as if on the host that `boot` identifies. Tasks that `action` spawns are tracked as part of that
     /// run of the host.
-    pub(super) fn with_boot<R>(&self, boot: Boot, action: impl FnOnce() -> R) -> R {
+    pub(super) fn with_boot<R>(&self, boot: HostBootId, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
         self.0.lock().current = outer;
@@ -63,7 +63,7 @@ impl TaskTracker {
 
     /// Returns the owner of each unfinished task, in no particular order. An owner is a [`Boot`]: one run of a host,
     /// from its start until it is killed.
-    pub(super) fn boots_of_live_tasks(&self) -> Vec<Boot> {
+    pub(super) fn owners_of_live_tasks(&self) -> Vec<HostBootId> {
         self.0.lock().tasks.values().copied().collect()
     }
 
@@ -94,7 +94,7 @@ impl TaskTracker {
         self.0.lock().current = None;
     }
 
-    pub(super) fn on_terminate(&self, task: Id) {
+    pub(super) fn on_task_terminated(&self, task: Id) {
         self.0.lock().tasks.remove(&task);
     }
 }

@@ -19,11 +19,11 @@ pub(super) const S3_HOST: &str = "s3.playground";
 pub(super) const S3_PORT: u16 = 9000;
 pub(super) const BACKUP_BUCKET_NAME: &str = "backups";
 /// The Secret with the bucket's access keys, in the namespace `default`.
-pub(super) const S3_SECRET: &str = "playground-s3";
+pub(super) const S3_CREDENTIALS_SECRET_NAME: &str = "playground-s3";
 
 const SEED: u64 = 1;
 /// The stack size of the cluster's thread. Unoptimized futures need more than the default.
-const STACK_BYTES: usize = 8 << 20;
+const CLUSTER_THREAD_STACK_BYTES: usize = 8 << 20;
 /// How often to check whether the operator is ready. It does not signal readiness, so it must be polled.
 const READINESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -49,7 +49,9 @@ impl ClusterThread {
             });
             let _ = report_end.send(result.unwrap_or_else(|error| Err(ServeError::World(error))));
         };
-        let builder = thread::Builder::new().name("playground".to_owned()).stack_size(STACK_BYTES);
+        let builder = thread::Builder::new()
+            .name("playground".to_owned())
+            .stack_size(CLUSTER_THREAD_STACK_BYTES);
         builder.spawn(run).map_err(ServeError::World)?;
         Ok(Self { ready, stop, ended })
     }
@@ -93,7 +95,7 @@ async fn run_cluster(
     };
     tokio::select! {
         result = serve => result,
-        () = sim.world.wait_for_crash() => Err(ServeError::Broken),
+        () = sim.world.wait_for_control_plane_crash() => Err(ServeError::Broken),
     }
 }
 
@@ -102,7 +104,7 @@ async fn start_s3(world: &World) -> io::Result<()> {
     world.serve_s3(S3::new(BACKUP_BUCKET_NAME, clock), "s3", S3_HOST, S3_PORT).await?;
     // The server accepts any keys, but the agent requires some.
     let secret = json!({
-        "metadata": {"namespace": "default", "name": S3_SECRET},
+        "metadata": {"namespace": "default", "name": S3_CREDENTIALS_SECRET_NAME},
         "stringData": {"AWS_ACCESS_KEY_ID": "playground", "AWS_SECRET_ACCESS_KEY": "playground"},
     });
     let created =

@@ -42,7 +42,7 @@ pub(super) struct PlaygroundApiProxy {
 impl PlaygroundApiProxy {
     pub(super) fn new(sim: SimWorld) -> Self {
         let (api_server, connections) = mpsc::unbounded_channel();
-        sim.world.serve_api_on_listener(Box::new(PipeListener(connections)));
+        sim.world.serve_api_on_listener(Box::new(InMemoryListener(connections)));
         Self { sim, api_server }
     }
 
@@ -79,7 +79,7 @@ impl PlaygroundApiProxy {
         let path = request.uri().path().to_owned();
         let segments: Vec<&str> = path.trim_matches('/').split('/').collect();
         let ["api", "v1", "namespaces", namespace, "pods", rest @ ..] = segments.as_slice() else {
-            return self.proxy(request).await;
+            return self.forward_to_api_server(request).await;
         };
         match rest {
             [pod, "portforward"] => {
@@ -89,13 +89,16 @@ impl PlaygroundApiProxy {
             [_, verb @ ("exec" | "attach")] => Err(ApiError::bad_request(format!(
                 "the playground does not support `kubectl {verb}`. {ETCD_SHELL_COMMAND_HINT}"
             ))),
-            [] | [_] => self.proxy(request).await.map(add_unsupported_pod_warning),
-            _ => self.proxy(request).await,
+            [] | [_] => self.forward_to_api_server(request).await.map(add_unsupported_pod_warning),
+            _ => self.forward_to_api_server(request).await,
         }
     }
 
     /// Sends the request to the API server over a connection of its own, and streams the response back.
-    async fn proxy(&self, request: Request<Incoming>) -> Result<Response<ResponseBody>, ApiError> {
+    async fn forward_to_api_server(
+        &self,
+        request: Request<Incoming>,
+    ) -> Result<Response<ResponseBody>, ApiError> {
         let (near, far) = tokio::io::duplex(PIPE_BUFFER_BYTES);
         // If the API server is gone, the request fails below.
         let _ = self.api_server.send(Stream::new(far));
@@ -147,9 +150,9 @@ fn error_response(error: &ApiError) -> Response<ResponseBody> {
 }
 
 /// A listener whose connections arrive through a channel.
-struct PipeListener(mpsc::UnboundedReceiver<Stream>);
+struct InMemoryListener(mpsc::UnboundedReceiver<Stream>);
 
-impl Listener for PipeListener {
+impl Listener for InMemoryListener {
     fn accept(&mut self) -> AcceptFuture<'_> {
         Box::pin(async move {
             let stream = self.0.recv().await.ok_or(io::ErrorKind::BrokenPipe)?;

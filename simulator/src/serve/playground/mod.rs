@@ -14,7 +14,9 @@ use std::{
     pin::pin,
 };
 
-use self::cluster::{BACKUP_BUCKET_NAME, ClusterThread, S3_HOST, S3_PORT, S3_SECRET};
+use self::cluster::{
+    BACKUP_BUCKET_NAME, ClusterThread, S3_CREDENTIALS_SECRET_NAME, S3_HOST, S3_PORT,
+};
 use super::{ServeError, kubeconfig::TemporaryKubeconfig};
 
 #[derive(Clone, Debug)]
@@ -74,7 +76,7 @@ In another terminal, in the checkout:
 To back up to the simulated S3 bucket instead of the volume:
 
   kubectl patch etcdcluster demo --type merge -p '{{"spec": {{"backup": {{"store": {{"volume": null, "s3":
-    {{"endpoint": "http://{S3_HOST}:{S3_PORT}", "bucket": "{BACKUP_BUCKET_NAME}", "credentialsSecretRef": {{"name": "{S3_SECRET}"}}}}}}}}}}}}'
+    {{"endpoint": "http://{S3_HOST}:{S3_PORT}", "bucket": "{BACKUP_BUCKET_NAME}", "credentialsSecretRef": {{"name": "{S3_CREDENTIALS_SECRET_NAME}"}}}}}}}}}}}}'
 
 Ctrl-C stops the playground and discards all data."#
     )?;

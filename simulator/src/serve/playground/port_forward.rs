@@ -32,7 +32,7 @@ const DATA_CHANNEL: u8 = 0;
 const ERROR_CHANNEL: u8 = 1;
 const READ_BUFFER_BYTES: usize = 32 << 10;
 /// How long the server waits for the client to complete the WebSocket close handshake.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+const WEBSOCKET_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type PortForwardWebSocket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -52,7 +52,7 @@ pub(super) fn accept_port_forward(
             PortForwardWebSocket::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
         // An error means that the client is gone.
         let _ = forward_port(&mut socket, port, connection).await;
-        let _ = timeout(CLOSE_TIMEOUT, close_and_drain(socket)).await;
+        let _ = timeout(WEBSOCKET_CLOSE_TIMEOUT, close_and_drain(socket)).await;
     });
     let response = Response::builder()
         .status(StatusCode::SWITCHING_PROTOCOLS)
@@ -122,18 +122,21 @@ async fn forward_port(
     connection: BoxFuture<io::Result<Stream>>,
 ) -> tungstenite::Result<()> {
     for channel in [DATA_CHANNEL, ERROR_CHANNEL] {
-        socket.send(channel_message(channel, &port.to_le_bytes())).await?;
+        socket.send(encode_channel_message(channel, &port.to_le_bytes())).await?;
     }
     match connection.await {
-        Ok(stream) => relay(socket, stream).await,
+        Ok(stream) => relay_pod_traffic(socket, stream).await,
         Err(error) => {
-            socket.send(channel_message(ERROR_CHANNEL, error.to_string().as_bytes())).await
+            socket.send(encode_channel_message(ERROR_CHANNEL, error.to_string().as_bytes())).await
         }
     }
 }
 
 /// Copies data in both directions until either side closes. A full buffer in one direction does not block the other.
-async fn relay(socket: &mut PortForwardWebSocket, pod: Stream) -> tungstenite::Result<()> {
+async fn relay_pod_traffic(
+    socket: &mut PortForwardWebSocket,
+    pod: Stream,
+) -> tungstenite::Result<()> {
     let (mut to_client, mut from_client) = socket.split();
     let (mut from_pod, mut to_pod) = tokio::io::split(pod);
     let upstream = async {
@@ -151,7 +154,9 @@ async fn relay(socket: &mut PortForwardWebSocket, pod: Stream) -> tungstenite::R
         loop {
             match from_pod.read(&mut buffer).await? {
                 0 => return Ok(()),
-                length => to_client.send(channel_message(DATA_CHANNEL, &buffer[..length])).await?,
+                length => {
+                    to_client.send(encode_channel_message(DATA_CHANNEL, &buffer[..length])).await?
+                }
             }
         }
     };
@@ -168,6 +173,6 @@ async fn close_and_drain(mut socket: PortForwardWebSocket) {
     while let Some(Ok(_)) = socket.next().await {}
 }
 
-fn channel_message(channel: u8, data: &[u8]) -> Message {
+fn encode_channel_message(channel: u8, data: &[u8]) -> Message {
     Message::binary([&[channel], data].concat())
 }

@@ -170,7 +170,7 @@ impl GoogleTokenProvider {
 
     /// Exchanges the ServiceAccount token for a Google access token. Retries transient failures with the same backoff
     /// and time limit as store requests.
-    async fn exchange_with_retries(&self) -> Result<ExpiringToken, TokenExchangeError> {
+    async fn exchange_token_with_retries(&self) -> Result<ExpiringToken, TokenExchangeError> {
         let RetryConfig { backoff, retry_timeout, .. } = &self.retries;
         let (start, mut delay) = (Instant::now(), backoff.init_backoff);
         loop {
@@ -228,7 +228,7 @@ impl CredentialProvider for GoogleTokenProvider {
         // While the old token is valid, the next request retries the exchange.
         let exchanged = match old {
             Some(_) => self.exchange_token().await,
-            None => self.exchange_with_retries().await,
+            None => self.exchange_token_with_retries().await,
         };
         match exchanged {
             Ok(new) => Ok(Arc::clone(&latest.insert(new).0)),

@@ -90,7 +90,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     let mut all = Vec::new();
     let reads = spec.permissions.iter().any(|it| it.access != Access::Write);
     let version = version.filter(|_| reads);
-    if let Some((version, better)) = version.and_then(|it| Some((it, it.watch_auth_fix_version()?)))
+    if let Some((version, better)) =
+        version.and_then(|it| Some((it, it.version_fixing_watch_vulnerability()?)))
     {
         all.push(format!(
             "A bug in etcd {version} lets this user watch keys beyond the end of its permitted \

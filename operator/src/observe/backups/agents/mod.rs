@@ -80,7 +80,7 @@ fn agent_state(status: &PodStatus) -> AgentState {
     } else if phase == Some("Failed") || has_failed {
         AgentState::Failed { message: pod_failure_message(status), finished: finish_time(status) }
     } else {
-        AgentState::Running { trouble: blocked_reason(status) }
+        AgentState::Running { trouble: stuck_pod_reason(status) }
     }
 }
 
@@ -167,7 +167,7 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
 
 /// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start.
 /// Returns `None` if the pod is starting or running normally.
-fn blocked_reason(status: &PodStatus) -> Option<String> {
+fn stuck_pod_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);
     }

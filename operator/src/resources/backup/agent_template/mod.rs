@@ -52,7 +52,7 @@ pub(super) fn labels_distinct_from_members(
     member_labels: &Labels,
 ) -> Labels {
     let mut beside = template.metadata.labels.clone();
-    beside.retain(|key, _| has_tool_domain_prefix(key));
+    beside.retain(|key, _| is_third_party_tool_label(key));
     beside.extend(agent_labels.clone());
     let selected = selector_match_counter(template, member_labels);
     let all = merged_labels(template, agent_labels);
@@ -87,7 +87,7 @@ fn selector_match_counter(
 ///
 /// Returns `None` if these labels would match more of the members' scheduling selectors, which can test for a missing
 /// label. Anti-affinity could then keep the pod off the members' nodes.
-pub(super) fn labels_for_ready_pod(
+pub(super) fn labels_avoiding_member_services(
     template: &PodTemplate,
     agent_labels: Labels,
     member_labels: &Labels,
@@ -107,7 +107,7 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
 
 /// Whether a label key looks like it configures a tool, such as `sidecar.istio.io/inject`. Any domain prefix counts,
 /// except `app.kubernetes.io` and `helm.sh`, whose labels are commonly used to select pods.
-fn has_tool_domain_prefix(key: &str) -> bool {
+fn is_third_party_tool_label(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
 }

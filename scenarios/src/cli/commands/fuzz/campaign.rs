@@ -30,7 +30,7 @@ use crate::{
     stop_signal,
 };
 
-pub(super) struct Campaign<'a> {
+pub(super) struct FuzzCampaign<'a> {
     pub(super) options: &'a FuzzArgs,
     pub(super) role: CampaignRole,
     generator: ScenarioGenerator,
@@ -61,7 +61,7 @@ pub(in crate::cli::commands) enum CampaignRole {
     Merge(MergeSummary),
 }
 
-impl<'a> Campaign<'a> {
+impl<'a> FuzzCampaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
     pub(super) fn new(options: &'a FuzzArgs, role: CampaignRole) -> Result<Self, CommandError> {
         let (began, generator) = (real_monotonic_time(), ScenarioGenerator::new(options)?);

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// With `--generator mixed`, the fraction of seeds that generate random user actions instead of predefined steps.
-const UNSCRIPTED_FRACTION: f64 = 0.75;
+const UNSCRIPTED_SCENARIO_FRACTION: f64 = 0.75;
 
 /// Generates a campaign's scenarios from seeds, in both the main process and the workers.
 pub(super) struct ScenarioGenerator {
@@ -50,11 +50,13 @@ impl ScenarioGenerator {
     pub(super) fn generate_scenario(&self, seed: u64) -> Scenario {
         let is_unscripted = match self.kind {
             // Choose by a hash of the seed, so that every shard gets both kinds.
-            GeneratorKind::Mixed => Seed(seed).stream("generator").random_bool(UNSCRIPTED_FRACTION),
+            GeneratorKind::Mixed => {
+                Seed(seed).stream("generator").random_bool(UNSCRIPTED_SCENARIO_FRACTION)
+            }
             kind => kind == GeneratorKind::Unscripted,
         };
         match is_unscripted {
-            true => unscripted::scenario(seed, &self.all_kinds),
+            true => unscripted::generate_unscripted_scenario(seed, &self.all_kinds),
             false => generate::scenario(seed, &self.kinds),
         }
     }

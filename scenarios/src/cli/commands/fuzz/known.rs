@@ -4,7 +4,7 @@
 //! why it fails. Other failures with the same cause count as that bug. If the scenario now passes, nothing is recorded,
 //! so an outdated mark cannot hide a new failure.
 
-use super::campaign::{Campaign, worker_spawn_error};
+use super::campaign::{FuzzCampaign, worker_spawn_error};
 use crate::{
     cli::commands::CommandError,
     fuzz::{
@@ -16,7 +16,7 @@ use crate::{
     stop_signal,
 };
 
-impl Campaign<'_> {
+impl FuzzCampaign<'_> {
     /// Reruns every scenario file marked `known to fail`, and records the cause of each failure as a known bug.
     ///
     /// Returns the runs in which the expected failure did not occur, so that the caller can report them.

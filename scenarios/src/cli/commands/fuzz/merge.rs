@@ -6,7 +6,7 @@
 use std::{path::Path, time::Duration};
 
 use super::{
-    campaign::{Campaign, CampaignRole, worker_spawn_error},
+    campaign::{CampaignRole, FuzzCampaign, worker_spawn_error},
     reports::current_build_id,
     shards::ShardResults,
 };
@@ -40,7 +40,7 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     let merged = MergeSummary { joined: results.len(), shards: count, problems, suite };
     // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
     let _ = stop_signal::install_handlers();
-    let mut campaign = Campaign::new(&fuzz, CampaignRole::Merge(merged))?;
+    let mut campaign = FuzzCampaign::new(&fuzz, CampaignRole::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.rerun_known_failures()?;
     campaign.add_shard_results(results);
@@ -79,7 +79,7 @@ fn fuzz_options_for_merge(
     })
 }
 
-impl Campaign<'_> {
+impl FuzzCampaign<'_> {
     /// Adds the shards' statistics and failures to this campaign. A bug that is known to any shard is treated as known
     /// in the failures of all shards.
     fn add_shard_results(&mut self, results: Vec<ShardResult>) {
@@ -139,7 +139,7 @@ impl Campaign<'_> {
     }
 }
 
-fn write_reports(campaign: &Campaign<'_>, folder: &Path) -> Result<(), CommandError> {
+fn write_reports(campaign: &FuzzCampaign<'_>, folder: &Path) -> Result<(), CommandError> {
     let shown = campaign.to_campaign_result();
     let link = |seed| {
         let scenario = campaign.scenario_path(seed);

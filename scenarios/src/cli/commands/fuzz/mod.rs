@@ -20,7 +20,7 @@ pub(super) use merge::merge_shards;
 pub(super) use saved_failures::skipped_scenario_files;
 pub(super) use worker::worker_args;
 
-use self::{campaign::Campaign, generator::ScenarioGenerator, reports::CampaignOutcome};
+use self::{campaign::FuzzCampaign, generator::ScenarioGenerator, reports::CampaignOutcome};
 use super::{CommandError, bad_input};
 use crate::{cli::FuzzArgs, fuzz::worker::WorkerTask, report::Verdict, stop_signal};
 
@@ -45,7 +45,7 @@ pub(super) fn run_campaign(
 ) -> Result<CampaignOutcome, CommandError> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
     let _ = stop_signal::install_handlers();
-    let mut campaign = Campaign::new(options, role)?;
+    let mut campaign = FuzzCampaign::new(options, role)?;
     eprintln!("{}", crate::cli::output::campaign::campaign_name(options));
     let fixed = campaign.rerun_known_failures()?;
     campaign.run(fixed, shard_seeds(options).map(WorkerTask::from_seed))?;

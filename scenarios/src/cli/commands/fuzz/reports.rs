@@ -3,7 +3,7 @@
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    campaign::{Campaign, CampaignRole},
+    campaign::{CampaignRole, FuzzCampaign},
     generator::ScenarioGenerator,
 };
 use crate::{
@@ -40,7 +40,7 @@ impl CampaignOutcome {
     }
 }
 
-impl Campaign<'_> {
+impl FuzzCampaign<'_> {
     pub(super) fn write_junit_report(&self) -> Result<(), CommandError> {
         let Some(path) = &self.options.junit else { return Ok(()) };
         write_output_file("junit", path, &show::render_junit(&self.to_campaign_result()))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    campaign::{Campaign, worker_spawn_error},
+    campaign::{FuzzCampaign, worker_spawn_error},
     worker::campaign_worker_args,
 };
 use crate::{
@@ -26,7 +26,7 @@ const MAX_SHRINK_ATTEMPTS: u32 = 200;
 /// The minimum time that must be left of the `--shrink-total` budget to start shrinking another failure.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
-impl Campaign<'_> {
+impl FuzzCampaign<'_> {
     /// Minimizes one failing scenario per failure cause, until the `--shrink-total` time budget is used up.
     pub(super) fn shrink_failures(&mut self) -> Result<(), CommandError> {
         if self.options.no_shrink {

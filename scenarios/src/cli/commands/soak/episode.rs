@@ -68,7 +68,7 @@ impl CurrentEpisode {
     }
 }
 
-pub(super) fn creation_step(count: u32) -> Step {
+pub(super) fn cluster_creation_step(count: u32) -> Step {
     let expect = |within| Instruction::Expect(Expectation::Members { count, within });
     let mut instructions = vec![CREATE.to_instruction()];
     instructions.extend(Span::from_millis(600_000).map(expect));
@@ -89,7 +89,7 @@ fn standalone_scenario(
         ],
         run_as: ScenarioOptions { seed: Some(seed), ..initial_scenario.run_as.clone() },
         cluster: episode.cluster.clone(),
-        steps: vec![creation_step(episode.cluster.size), episode.step.clone()],
+        steps: vec![cluster_creation_step(episode.cluster.size), episode.step.clone()],
         ..initial_scenario.clone()
     }
 }

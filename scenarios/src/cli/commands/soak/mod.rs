@@ -186,9 +186,10 @@ fn upgrade_versions(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
 
 /// Builds the scenario that creates the cluster and starts the clients before the first episode.
 fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
-    let mut create = episode::creation_step(3);
-    let schedule =
-        options.backups.map(|every| SCHEDULE_BACKUPS.with_args([SlotValue::Span(every)]));
+    let mut create = episode::cluster_creation_step(3);
+    let schedule = options
+        .backups
+        .map(|every| SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]));
     create.instructions.extend(schedule);
     let planted = options.planted.map(|it| it.name.to_owned());
     Scenario {

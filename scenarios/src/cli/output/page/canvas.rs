@@ -58,7 +58,7 @@ impl Canvas {
     }
 
     pub(super) fn draw_rect(&mut self, (x, y): Point, size: Point, fill: &str, hint: &str) {
-        let (width, height, hint) = (size.0.max(1.0), size.1, tooltip(hint));
+        let (width, height, hint) = (size.0.max(1.0), size.1, render_svg_tooltip(hint));
         self.shapes += &format!(
             "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" fill=\"{fill}\">{hint}</rect>\n"
         );
@@ -79,7 +79,7 @@ impl Canvas {
     pub(super) fn draw_dot(&mut self, (x, y): Point, radius: f64, fill: &str, hint: &str) {
         self.shapes += &format!(
             "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{radius:.1}\" fill=\"{fill}\">{}</circle>\n",
-            tooltip(hint)
+            render_svg_tooltip(hint)
         );
     }
 
@@ -110,6 +110,6 @@ impl Canvas {
     }
 }
 
-fn tooltip(hint: &str) -> String {
+fn render_svg_tooltip(hint: &str) -> String {
     if hint.is_empty() { String::new() } else { format!("<title>{}</title>", escape_markup(hint)) }
 }

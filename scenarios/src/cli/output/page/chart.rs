@@ -80,7 +80,7 @@ impl ChartBuilder<'_> {
             let x = self.canvas.time_to_x(mark.at);
             (x, x + text_width(&mark.what) + 10.0)
         });
-        let (rows, height) = assign_rows(spans);
+        let (rows, height) = assign_non_overlapping_rows(spans);
         for (mark, row) in done.into_iter().zip(rows) {
             let (x, y) = (self.canvas.time_to_x(mark.at), self.y + row as f64 * 15.0);
             let style = "stroke=\"#1d4ed8\" stroke-width=\"2\"";
@@ -207,7 +207,7 @@ impl ChartBuilder<'_> {
                 (self.canvas.time_to_x(bar.from), self.canvas.time_to_x(bar.to.unwrap_or(end)));
             (from, to.max(from + text_width(&label(bar)) + 14.0))
         });
-        let (rows, height) = assign_rows(spans);
+        let (rows, height) = assign_non_overlapping_rows(spans);
         for (bar, row) in bars.iter().zip(rows) {
             let to = bar.to.unwrap_or(end);
             let (x, y) = (self.canvas.time_to_x(bar.from), self.y + row as f64 * 16.0);
@@ -240,8 +240,8 @@ impl ChartBuilder<'_> {
             self.draw_horizontal_line(self.y + 7.0);
             for (ClusterSnapshot { at, plans, .. }, count) in times {
                 let radius = (2.5 + (count as f64).sqrt()).min(7.0);
-                let rule =
-                    super::writes::rule_for_call(call, plans).map(|rule| format!(": {rule}"));
+                let rule = super::writes::describe_planner_rule_for_write(call, plans)
+                    .map(|rule| format!(": {rule}"));
                 let rule = rule.unwrap_or_default();
                 let hint = format!("{count} × {call}, observed at {}{rule}", format_seconds(*at));
                 let place = (self.canvas.time_to_x(*at), self.y + 7.0);
@@ -375,7 +375,7 @@ fn text_width(text: &str) -> f64 {
 }
 
 /// Stacks `(from, to)` ranges into rows without overlap. Returns each range's row index, and the number of rows.
-fn assign_rows(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
+fn assign_non_overlapping_rows(spans: impl Iterator<Item = (f64, f64)>) -> (Vec<usize>, usize) {
     let mut ends: Vec<f64> = Vec::new();
     let mut rows = Vec::new();
     for (from, to) in spans {
@@ -397,6 +397,6 @@ mod tests {
     #[test]
     fn overlapping_spans_get_separate_rows() {
         let spans = [(0.0, 10.0), (5.0, 7.0), (6.0, 20.0), (10.0, 12.0)];
-        assert_eq!(assign_rows(spans.into_iter()), (vec![0, 1, 2, 0], 3));
+        assert_eq!(assign_non_overlapping_rows(spans.into_iter()), (vec![0, 1, 2, 0], 3));
     }
 }

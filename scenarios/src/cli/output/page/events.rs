@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use super::{escape_markup, format_seconds};
 use crate::report::{Report, StepReport, TimelineEntry, TimelineEntrySource};
 
-const MAX_EXPANDED_EVENTS: usize = 40;
+const MAX_INITIALLY_VISIBLE_EVENTS: usize = 40;
 
 /// The number of events before the first violation that are shown at the top of the page.
-const EVENTS_BEFORE_VIOLATION: usize = 8;
+const MAX_EVENTS_SHOWN_BEFORE_VIOLATION: usize = 8;
 
 const MIN_REPEATS_TO_SUMMARIZE: usize = 10;
 
@@ -18,16 +18,19 @@ pub(super) fn render_events_by_step(report: &Report) -> String {
     write_repeat_counts(&mut html, &report.steps);
     for (index, step) in report.steps.iter().enumerate() {
         let is_last = index + 1 == report.steps.len();
-        let folded = step.timeline.len().saturating_sub(MAX_EXPANDED_EVENTS);
+        let folded = step.timeline.len().saturating_sub(MAX_INITIALLY_VISIBLE_EVENTS);
         let (earlier, open) = step.timeline.split_at(folded);
         html += &format!("<h3>{}</h3>\n", escape_markup(&step.title));
         if earlier.is_empty() {
             html += &render_event_table(open);
         } else if is_last {
-            html += &render_collapsed(&format!("{folded} earlier events"), earlier);
+            html += &render_collapsed_event_table(&format!("{folded} earlier events"), earlier);
             html += &render_event_table(open);
         } else {
-            html += &render_collapsed(&format!("{} events", step.timeline.len()), &step.timeline);
+            html += &render_collapsed_event_table(
+                &format!("{} events", step.timeline.len()),
+                &step.timeline,
+            );
         }
         if let Some(why) = &step.failed {
             html += &format!("<p class=\"reason\">failed: {}</p>\n", escape_markup(why));
@@ -46,7 +49,7 @@ pub(super) fn render_events_before_violation(report: &Report) -> String {
             && !matches!(it.kind, TimelineEntrySource::Status | TimelineEntrySource::Violation)
     };
     let mut last: Vec<TimelineEntry> =
-        all.rev().filter(is_relevant).take(EVENTS_BEFORE_VIOLATION).cloned().collect();
+        all.rev().filter(is_relevant).take(MAX_EVENTS_SHOWN_BEFORE_VIOLATION).cloned().collect();
     last.reverse();
     format!("<h2>Just before the violation</h2>\n{}", render_event_table(&last))
 }
@@ -64,7 +67,7 @@ fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
     }
 }
 
-fn render_collapsed(summary: &str, entries: &[TimelineEntry]) -> String {
+fn render_collapsed_event_table(summary: &str, entries: &[TimelineEntry]) -> String {
     format!("<details>\n<summary>{summary}</summary>\n{}</details>\n", render_event_table(entries))
 }
 
@@ -118,7 +121,7 @@ mod tests {
         assert!(html.contains("53 times: event 0") && html.contains("52 times: event 1"), "{html}");
         assert!(html.contains("<summary>60 earlier events</summary>"), "{html}");
         let (_, open) = html.rsplit_once("</details>").expect("something is folded");
-        assert_eq!(open.matches("<tr").count(), MAX_EXPANDED_EVENTS);
+        assert_eq!(open.matches("<tr").count(), MAX_INITIALLY_VISIBLE_EVENTS);
         assert_eq!(html.matches("<tr").count(), 105, "nothing is left out");
     }
 }

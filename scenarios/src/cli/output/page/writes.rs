@@ -3,7 +3,7 @@
 use super::{escape_markup, format_seconds, run_log::RunLog};
 use crate::report::{log_capture::LoggedPlans, run::ClusterSnapshot};
 
-const MAX_EXPANDED_WRITES: usize = 15;
+const MAX_INITIALLY_VISIBLE_WRITES: usize = 15;
 
 /// Returns how often the operator made each kind of write request, as recorded in `snapshot`. Skips writes to Leases
 /// and Events, which do not change the etcd cluster.
@@ -18,7 +18,7 @@ pub(super) fn cluster_changing_write_counts(
 /// operator logged no plan.
 ///
 /// Some writes, such as status updates, belong to no rule. Their label lists the rules that were active at the time.
-pub(super) fn rule_for_call(call: &str, plans: &LoggedPlans) -> Option<String> {
+pub(super) fn describe_planner_rule_for_write(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
     let names = acting.map(|(rule, action)| format!("{rule} ({action})"));
@@ -45,7 +45,7 @@ pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
         for (call, count) in cluster_changing_write_counts(snapshot) {
-            let rule = rule_for_call(call, &snapshot.plans);
+            let rule = describe_planner_rule_for_write(call, &snapshot.plans);
             has_plans |= rule.is_some();
             rows.push(format!(
                 "<tr><td>{}</td><td>{count} × {}</td><td>{}</td></tr>\n",
@@ -60,7 +60,7 @@ pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     }
     let mut html =
         String::from("<h2>Operator writes and the planner rules that caused them</h2>\n");
-    let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_EXPANDED_WRITES));
+    let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_INITIALLY_VISIBLE_WRITES));
     if !earlier.is_empty() {
         html += &format!(
             "<details>\n<summary>{} earlier rows</summary>\n<table>\n{}</table>\n</details>\n",

@@ -98,7 +98,7 @@ impl DeployedOperator {
     }
 
     /// Returns the operator's pods at the start of the run, as `namespace/name`.
-    pub(super) fn initial_pods(&self) -> &[String] {
+    pub(super) fn pod_names_at_start(&self) -> &[String] {
         &self.initial_pods
     }
 

@@ -57,7 +57,7 @@ impl Operator {
             check_crd_installed(&connection.kube, namespace, adapter).await?;
             return Ok(Self::Deployed(deployed));
         }
-        if let Some(pod) = deployed.initial_pods().first() {
+        if let Some(pod) = deployed.pod_names_at_start().first() {
             return Err(WorldSetupError(format!(
                 "an operator is already running in this Kubernetes cluster, in pod {pod}. To test \
                  that operator, pass --operator deployed. Otherwise, scale its Deployment to 0 \

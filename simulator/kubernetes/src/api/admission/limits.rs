@@ -101,7 +101,7 @@ pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     let mut violations = Vec::new();
     for limit in range["spec"]["limits"].as_array().into_iter().flatten() {
         let mut check = |requests: &ResourceAmounts, limits: &ResourceAmounts| {
-            LimitCheck { limit, requests, limits }.collect_violations(&mut violations);
+            LimitRangeItemCheck { limit, requests, limits }.collect_violations(&mut violations);
         };
         match limit["type"].as_str() {
             Some("Container") => {
@@ -126,20 +126,20 @@ pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     let mut violations = Vec::new();
     for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {
         // A PVC has no limits, so both bounds apply to its requests.
-        LimitCheck { limit, requests: &requests, limits: &requests }
+        LimitRangeItemCheck { limit, requests: &requests, limits: &requests }
             .collect_violations(&mut violations);
     }
     violations
 }
 
 /// The inputs for checking a set of resource requests and limits against one entry of a LimitRange.
-struct LimitCheck<'a> {
+struct LimitRangeItemCheck<'a> {
     limit: &'a Value,
     requests: &'a ResourceAmounts,
     limits: &'a ResourceAmounts,
 }
 
-impl LimitCheck<'_> {
+impl LimitRangeItemCheck<'_> {
     fn collect_violations(&self, violations: &mut Vec<String>) {
         for (name, least) in parse_resource_list(&self.limit["min"]) {
             let too_little = |amount: &ParsedQuantity| *amount < least;

@@ -42,7 +42,7 @@ impl ApiServer {
 
     /// Checks that no simulated outage blocks writes by the component named `manager`. The kubelet is never blocked. On
     /// success, returns `self` so that the caller can chain the write.
-    pub(crate) fn check_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
+    pub(crate) fn check_no_write_outage(&mut self, manager: &str) -> ApiResult<&mut Self> {
         match self.outages.first().copied() {
             Some(outage) if manager != "kubelet" => Err(outage.to_api_error()),
             _ => Ok(self),

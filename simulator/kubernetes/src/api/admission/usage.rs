@@ -55,7 +55,7 @@ pub(crate) fn single_object_quota_usage(quota_key: &str) -> ResourceAmounts {
 }
 
 #[must_use]
-pub(crate) fn namespace_usage(
+pub(crate) fn namespace_quota_usage(
     api: &ApiServer,
     namespace: &str,
 ) -> BTreeMap<String, ParsedQuantity> {

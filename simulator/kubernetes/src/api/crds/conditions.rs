@@ -83,7 +83,7 @@ pub(super) fn reconcile_accepted_names<'a>(
         return None;
     }
     let taken = AcceptedCrdNames::from_group(crds_in_group);
-    let (accepted, conflict) = taken.accept_names(desired, current);
+    let (accepted, conflict) = taken.accept_conflict_free_names(desired, current);
     let mut updated = definition.clone();
     updated["status"]["acceptedNames"] = accepted;
     let names = match &conflict {
@@ -126,7 +126,7 @@ impl AcceptedCrdNames {
     ///
     /// A field such as `plural` conflicts if another CRD uses its `desired` value. That field keeps its `current`
     /// value.
-    fn accept_names(
+    fn accept_conflict_free_names(
         &self,
         desired: &Value,
         current: &Value,

@@ -34,7 +34,7 @@ const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How far [`ApiServer::install_crd`] backdates a CRD, so that its custom resources can be created immediately. The API
 /// server would delay their creation if the CRD were new.
-const INSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
+const CRD_BACKDATE_DURATION: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
     /// Creates a CRD and establishes it, so that its kind is served immediately.
@@ -42,7 +42,7 @@ impl ApiServer {
     /// # Errors
     /// Fails if the CRD already exists or is invalid.
     pub fn install_crd(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
-        self.create(now - INSTALLED_CRD_AGE, "kubectl", &DEFINITIONS, definition)?;
+        self.create(now - CRD_BACKDATE_DURATION, "kubectl", &DEFINITIONS, definition)?;
         self.reconcile_due_crds(now);
         Ok(())
     }

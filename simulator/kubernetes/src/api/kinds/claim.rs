@@ -116,7 +116,8 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
         let why = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims";
         return vec![StatusCause::forbidden("spec", why)];
     }
-    let (requested, previous) = (requested_size(claim), requested_size(live));
+    let (requested, previous) =
+        (requested_storage_nanobytes(claim), requested_storage_nanobytes(live));
     let capacity =
         live["status"]["capacity"]["storage"].as_str().and_then(quantity::parse_quantity_as_nanos);
     if requested < previous && requested < capacity.max(Some(0)) {
@@ -126,13 +127,13 @@ fn validate_update(claim: &Value, live: &Value) -> Vec<StatusCause> {
     Vec::new()
 }
 
-fn requested_size(claim: &Value) -> Option<i128> {
+fn requested_storage_nanobytes(claim: &Value) -> Option<i128> {
     quantity::parse_quantity_as_nanos(claim["spec"]["resources"]["requests"]["storage"].as_str()?)
 }
 
 /// Rejects expanding a PVC that is unbound or whose StorageClass does not allow expansion.
 fn admit_pvc_expansion(api: &ApiServer, claim: &Value, live: &Value) -> ApiResult<()> {
-    if requested_size(claim) <= requested_size(live) {
+    if requested_storage_nanobytes(claim) <= requested_storage_nanobytes(live) {
         return Ok(());
     }
     let name = live.name();

@@ -35,7 +35,7 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&Kind {
         "source",
         "type",
     ],
-    ..EVENT_KIND_BASE
+    ..EVENT_KIND_DEFAULTS
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
@@ -65,10 +65,10 @@ pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&Kind {
         "reportingController",
         "type",
     ],
-    ..EVENT_KIND_BASE
+    ..EVENT_KIND_DEFAULTS
 });
 
-const EVENT_KIND_BASE: Kind = Kind {
+const EVENT_KIND_DEFAULTS: Kind = Kind {
     id: "events",
     names: ["events", "event", "Event"],
     short_names: &[Borrowed("ev")],

@@ -41,7 +41,7 @@ pub static JOBS: Resource = Resource::from_built_in_kind(&Kind {
     ..workload::WORKLOAD_KIND_DEFAULTS
 });
 
-const UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
+const CONTROLLER_UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
 
 fn set_defaults(job: &mut Value) {
     let spec = ensure_object(&mut job["spec"]);
@@ -69,7 +69,7 @@ fn generated_labels(job: &Value) -> [(&'static str, String); 4] {
     let labels = [
         ("controller-uid", job.uid()),
         ("job-name", job.name()),
-        (UID_LABEL, job.uid()),
+        (CONTROLLER_UID_LABEL, job.uid()),
         ("batch.kubernetes.io/job-name", job.name()),
     ];
     labels.map(|(key, value)| (key, value.to_owned()))
@@ -89,7 +89,11 @@ fn prepare_create(job: &mut Value) {
     if shares_labels {
         job["metadata"]["labels"] = labels.clone().into();
     }
-    set_if_empty(ensure_object_at(job, &["spec", "selector", "matchLabels"]), UID_LABEL, uid);
+    set_if_empty(
+        ensure_object_at(job, &["spec", "selector", "matchLabels"]),
+        CONTROLLER_UID_LABEL,
+        uid,
+    );
 }
 
 fn validate(job: &Value) -> Vec<StatusCause> {
@@ -112,7 +116,7 @@ fn validate(job: &Value) -> Vec<StatusCause> {
     check_value_is_one_of(&spec["completionMode"], "spec.completionMode", &modes, &mut causes);
     let (at, policies) = ("spec.podReplacementPolicy", ["Failed", "TerminatingOrFailed"]);
     check_value_is_one_of(&spec["podReplacementPolicy"], at, &policies, &mut causes);
-    workload::check_template_contents(spec, &mut causes);
+    workload::check_template_metadata_and_spec(spec, &mut causes);
     if spec["template"]["spec"]["restartPolicy"] == "Always" {
         let why = r#"valid values: "OnFailure", "Never""#;
         causes.push(StatusCause::required("spec.template.spec.restartPolicy", why));

@@ -45,7 +45,7 @@ pub(super) use crd::CRD_CLEANUP_FINALIZER;
 pub(crate) use data::decode_base64;
 pub(super) use data::encode_base64;
 pub(super) use kind::{Kind, Subresource, TableColumn};
-pub(super) use priority_class::system_classes;
+pub(super) use priority_class::system_priority_classes;
 
 type JsonFields = Map<String, Value>;
 

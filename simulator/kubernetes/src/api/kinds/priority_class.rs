@@ -28,7 +28,7 @@ fn validate_update(class: &Value, live: &Value) -> Vec<StatusCause> {
 }
 
 /// Returns the two system PriorityClasses that every cluster starts with.
-pub(crate) fn system_classes() -> [Value; 2] {
+pub(crate) fn system_priority_classes() -> [Value; 2] {
     let class = |name: &str, value: i64, description: &str| {
         json!({
             "metadata": {"name": name}, "value": value, "description": description,

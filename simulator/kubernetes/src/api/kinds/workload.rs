@@ -61,7 +61,7 @@ pub(super) fn check_selector(
     }
 }
 
-pub(super) fn check_template_contents(spec: &Value, causes: &mut Vec<StatusCause>) {
+pub(super) fn check_template_metadata_and_spec(spec: &Value, causes: &mut Vec<StatusCause>) {
     let meta = &spec["template"]["metadata"];
     check_labels(&meta["labels"], "spec.template.labels", causes);
     check_annotations(&meta["annotations"], "spec.template.annotations", causes);
@@ -70,7 +70,7 @@ pub(super) fn check_template_contents(spec: &Value, causes: &mut Vec<StatusCause
 
 /// Validates a workload's pod template, and requires its `restartPolicy` to be `Always`.
 pub(super) fn check_pod_template(spec: &Value, causes: &mut Vec<StatusCause>) {
-    check_template_contents(spec, causes);
+    check_template_metadata_and_spec(spec, causes);
     let policy = spec["template"]["spec"]["restartPolicy"].as_str().unwrap_or_default();
     if ["OnFailure", "Never"].contains(&policy) {
         let at = "spec.template.spec.restartPolicy";

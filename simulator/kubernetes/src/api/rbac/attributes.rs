@@ -74,7 +74,7 @@ impl RequestAttributes {
     }
 
     /// Creates the 403 error for a denied request. `reason` is the authorizer's explanation, and may be empty.
-    pub(super) fn forbidden(&self, user: &User, reason: &str) -> ApiError {
+    pub(super) fn to_forbidden_error(&self, user: &User, reason: &str) -> ApiError {
         let (subject, action, details) = match self {
             Self::Resource(request) => {
                 let mut details = json!({"kind": request.resource});

@@ -102,7 +102,7 @@ const AUTH_DELEGATOR_RULES: &[CompactPolicyRule] = &[
 const PUBLIC_URLS: &str = "/healthz /livez /readyz /version /version/";
 const DISCOVERY_URLS: &str =
     "/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version /version/";
-const ISSUER_URLS: &str = "/.well-known/openid-configuration /.well-known/openid-configuration/ \
+const OIDC_DISCOVERY_URLS: &str = "/.well-known/openid-configuration /.well-known/openid-configuration/ \
     /openid/v1/jwks /openid/v1/jwks/";
 
 pub(super) fn default_rbac_objects() -> &'static [Value] {
@@ -113,20 +113,21 @@ pub(super) fn default_rbac_objects() -> &'static [Value] {
 
 /// Returns the ClusterRole `cluster-admin` and system roles such as `system:discovery`, each with its binding.
 fn system_roles() -> Vec<Value> {
-    let everything = [resource_rules(&[("*", "*", "*")]), url_rules("*", "*")].concat();
+    let everything =
+        [expand_compact_rules(&[("*", "*", "*")]), non_resource_url_rules("*", "*")].concat();
     let roles = [
         ("cluster-admin", everything, "system:masters"),
-        ("system:auth-delegator", resource_rules(AUTH_DELEGATOR_RULES), ""),
-        ("system:basic-user", resource_rules(BASIC_USER_RULES), "system:authenticated"),
-        ("system:discovery", url_rules("get", DISCOVERY_URLS), "system:authenticated"),
+        ("system:auth-delegator", expand_compact_rules(AUTH_DELEGATOR_RULES), ""),
+        ("system:basic-user", expand_compact_rules(BASIC_USER_RULES), "system:authenticated"),
+        ("system:discovery", non_resource_url_rules("get", DISCOVERY_URLS), "system:authenticated"),
         (
             "system:public-info-viewer",
-            url_rules("get", PUBLIC_URLS),
+            non_resource_url_rules("get", PUBLIC_URLS),
             "system:authenticated system:unauthenticated",
         ),
         (
             "system:service-account-issuer-discovery",
-            url_rules("get", ISSUER_URLS),
+            non_resource_url_rules("get", OIDC_DISCOVERY_URLS),
             "system:serviceaccounts",
         ),
     ];
@@ -160,7 +161,7 @@ fn user_facing_roles() -> Vec<Value> {
             "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": labels(name)}]},
         });
         let source = json!({
-            "kind": "ClusterRole", "rules": resource_rules(rows),
+            "kind": "ClusterRole", "rules": expand_compact_rules(rows),
             "metadata": {"name": format!("system:aggregate-to-{name}"), "labels": labels(name)},
         });
         [aggregated, source]
@@ -168,7 +169,7 @@ fn user_facing_roles() -> Vec<Value> {
     objects.collect()
 }
 
-fn resource_rules(rows: &[CompactPolicyRule]) -> Vec<Value> {
+fn expand_compact_rules(rows: &[CompactPolicyRule]) -> Vec<Value> {
     let rule = |(verbs, group, resources): &CompactPolicyRule| {
         let group = if *group == "core" { "" } else { group };
         json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})
@@ -176,7 +177,7 @@ fn resource_rules(rows: &[CompactPolicyRule]) -> Vec<Value> {
     rows.iter().map(rule).collect()
 }
 
-fn url_rules(verb: &str, urls: &str) -> Vec<Value> {
+fn non_resource_url_rules(verb: &str, urls: &str) -> Vec<Value> {
     vec![json!({"verbs": [verb], "nonResourceURLs": split_words(urls)})]
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{
     RequestAttributes, ResourceAttributes, User,
     policy::referenced_role_location,
-    rules::{format_go_strings, missing_permissions},
+    rules::{format_as_go_string_slice, missing_permissions},
 };
 use crate::{
     api::{
@@ -46,7 +46,7 @@ impl ApiServer {
             }
             // A real server names the binding's resource here, not the role's.
             let rules =
-                self.referenced_rules(object).ok_or_else(|| ApiError::not_found(resource, name));
+                self.rules_of_bound_role(object).ok_or_else(|| ApiError::not_found(resource, name));
             self.describe_escalation(user, object.namespace(), &rules?)
         };
         why.map_or(Ok(()), |why| {
@@ -113,7 +113,7 @@ impl ApiServer {
         Some(format!(
             "user {:?} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}{errors}",
             user.name,
-            format_go_strings(&user.groups),
+            format_as_go_string_slice(&user.groups),
             missing.join("\n"),
         ))
     }

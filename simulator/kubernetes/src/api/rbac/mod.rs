@@ -35,7 +35,7 @@ pub(super) struct RbacState {
 }
 
 /// The authorizer's decision, with the reason that an access review reports.
-pub(super) struct Decision {
+pub(super) struct AuthorizationDecision {
     pub(super) allowed: bool,
     pub(super) reason: String,
 }
@@ -53,7 +53,7 @@ impl ApiServer {
     ///
     /// The client then needs no `Impersonate-User` header. That header would enlarge its requests, and so change their
     /// latency on the simulated network.
-    pub fn authenticate_user_agent(&mut self, agent: &str, username: &str) {
+    pub fn map_user_agent_to_user(&mut self, agent: &str, username: &str) {
         self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
     }
 
@@ -72,21 +72,32 @@ impl ApiServer {
 
     /// Fails with `403 Forbidden` unless `user` may make the request.
     pub(super) fn authorize(&mut self, user: &User, request: &RequestAttributes) -> ApiResult {
-        let Decision { allowed, reason } = self.decide_access(user, request);
-        if allowed { Ok(()) } else { Err(self.record_denial(request.forbidden(user, &reason))) }
+        let AuthorizationDecision { allowed, reason } = self.decide_access(user, request);
+        if allowed {
+            Ok(())
+        } else {
+            Err(self.record_denial(request.to_forbidden_error(user, &reason)))
+        }
     }
 
-    pub(super) fn decide_access(&self, user: &User, request: &RequestAttributes) -> Decision {
+    pub(super) fn decide_access(
+        &self,
+        user: &User,
+        request: &RequestAttributes,
+    ) -> AuthorizationDecision {
         if user.is_privileged() {
-            return Decision { allowed: true, reason: String::new() };
+            return AuthorizationDecision { allowed: true, reason: String::new() };
         }
         let mut errors = Vec::new();
-        for grant in self.grants(user, request.namespace()) {
-            match self.referenced_rules(grant.binding) {
+        for grant in self.bindings_for_user(user, request.namespace()) {
+            match self.rules_of_bound_role(grant.binding) {
                 Some(rules)
                     if rules.iter().any(|rule| rules::rule_allows_request(rule, request)) =>
                 {
-                    return Decision { allowed: true, reason: format!("RBAC: allowed by {grant}") };
+                    return AuthorizationDecision {
+                        allowed: true,
+                        reason: format!("RBAC: allowed by {grant}"),
+                    };
                 }
                 Some(_) => {}
                 None => errors.push(grant.missing_role_message()),
@@ -97,7 +108,7 @@ impl ApiServer {
             [] => String::new(),
             errors => format!("RBAC: {}", join_error_messages(errors)),
         };
-        Decision { allowed: false, reason }
+        AuthorizationDecision { allowed: false, reason }
     }
 
     fn record_denial(&mut self, error: ApiError) -> ApiError {

@@ -18,24 +18,27 @@ use crate::{
 };
 
 /// A RoleBinding or ClusterRoleBinding that applies to a user, with the subject that matched the user.
-pub(super) struct Grant<'a> {
+pub(super) struct MatchedBinding<'a> {
     pub(super) binding: &'a Value,
     subject: &'a Value,
 }
 
 impl ApiServer {
     /// Returns the ClusterRoleBindings of `user`, followed by the user's RoleBindings in `namespace`.
-    pub(super) fn grants<'a>(
+    pub(super) fn bindings_for_user<'a>(
         &'a self,
         user: &'a User,
         namespace: &'a str,
-    ) -> impl Iterator<Item = Grant<'a>> {
-        let cluster_wide = self.rbac_objects(&CLUSTER_ROLE_BINDINGS, "");
-        cluster_wide.chain(self.rbac_objects(&ROLE_BINDINGS, namespace)).filter_map(|binding| {
-            let mut subjects = binding["subjects"].as_array()?.iter();
-            let subject = subjects.find(|subject| subject_matches_user(user, subject, binding))?;
-            Some(Grant { binding, subject })
-        })
+    ) -> impl Iterator<Item = MatchedBinding<'a>> {
+        let cluster_wide = self.list_roles_or_bindings(&CLUSTER_ROLE_BINDINGS, "");
+        cluster_wide.chain(self.list_roles_or_bindings(&ROLE_BINDINGS, namespace)).filter_map(
+            |binding| {
+                let mut subjects = binding["subjects"].as_array()?.iter();
+                let subject =
+                    subjects.find(|subject| subject_matches_user(user, subject, binding))?;
+                Some(MatchedBinding { binding, subject })
+            },
+        )
     }
 
     /// Returns the rules that `user` holds in `namespace`, and an error message for each role that is missing.
@@ -45,8 +48,8 @@ impl ApiServer {
         namespace: &'a str,
     ) -> (Vec<&'a Value>, Vec<String>) {
         let (mut rules, mut errors) = (Vec::new(), Vec::new());
-        for grant in self.grants(user, namespace) {
-            match self.referenced_rules(grant.binding) {
+        for grant in self.bindings_for_user(user, namespace) {
+            match self.rules_of_bound_role(grant.binding) {
                 Some(found) => rules.extend(found),
                 None => errors.push(grant.missing_role_message()),
             }
@@ -55,10 +58,10 @@ impl ApiServer {
     }
 
     /// Returns the rules of the role in a binding's `roleRef`, or `None` if that role does not exist.
-    pub(super) fn referenced_rules<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
+    pub(super) fn rules_of_bound_role<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
         let (r, namespace) = referenced_role_location(binding);
         let name = &binding["roleRef"]["name"];
-        let role = self.rbac_objects(r, namespace).find(|role| name == role.name())?;
+        let role = self.list_roles_or_bindings(r, namespace).find(|role| name == role.name())?;
         Some(self.rules_of_role(role, &[]))
     }
 
@@ -85,7 +88,7 @@ impl ApiServer {
     fn collect_aggregated_rules<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         let parents = [parents, &[role.name()]].concat();
         let mut candidates = BTreeMap::new();
-        for other in self.rbac_objects(&CLUSTER_ROLES, "") {
+        for other in self.list_roles_or_bindings(&CLUSTER_ROLES, "") {
             candidates.entry(other.name()).or_insert(other);
         }
         candidates.retain(|name, _| !parents.contains(name));
@@ -106,7 +109,7 @@ impl ApiServer {
     ///
     /// Objects created through the API come first, then those from [`Self::add_unstored_rbac_object`], then the
     /// Kubernetes defaults.
-    fn rbac_objects<'a>(
+    fn list_roles_or_bindings<'a>(
         &'a self,
         resource: &'a Resource,
         namespace: &'a str,
@@ -146,14 +149,14 @@ fn subject_namespace<'a>(subject: &'a Value, binding: &'a Value) -> &'a str {
     subject["namespace"].as_str().unwrap_or_else(|| binding.namespace())
 }
 
-impl Grant<'_> {
+impl MatchedBinding<'_> {
     pub(super) fn missing_role_message(&self) -> String {
         let (r, _) = referenced_role_location(self.binding);
         format!("{}.{} {} not found", r.singular, r.group, self.binding["roleRef"]["name"])
     }
 }
 
-impl fmt::Display for Grant<'_> {
+impl fmt::Display for MatchedBinding<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { binding, subject } = *self;
         let qualify = |name: &str, namespace: &str| match namespace {

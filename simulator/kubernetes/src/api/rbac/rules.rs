@@ -19,7 +19,7 @@ pub(super) fn rule_allows_request(rule: &Value, request: &RequestAttributes) -> 
             lists("apiGroups", &request.group)
                 && lists("verbs", &request.verb)
                 && string_items(&rule["resources"]).any(|it| matches_resource(it, request))
-                && matches_name(rule, &request.name)
+                && rule_covers_object_name(rule, &request.name)
         }
         RequestAttributes::NonResource { verb, path } => {
             let matches_path = |url: &str| {
@@ -44,7 +44,7 @@ fn matches_resource(pattern: &str, request: &ResourceAttributes) -> bool {
     }
 }
 
-fn matches_name(rule: &Value, name: &str) -> bool {
+fn rule_covers_object_name(rule: &Value, name: &str) -> bool {
     let mut names = string_items(&rule["resourceNames"]).peekable();
     names.peek().is_none() || names.any(|it| it == name)
 }
@@ -72,14 +72,14 @@ pub(super) fn missing_permissions(held: &[&Value], requested: &[&Value]) -> BTre
         }
     }
     let describe = |(target, verbs): (String, Vec<String>)| {
-        format!("{{{target}, Verbs:{}}}", format_go_strings(&verbs))
+        format!("{{{target}, Verbs:{}}}", format_as_go_string_slice(&verbs))
     };
     missing.extend(verbs_by_target.into_iter().map(describe));
     missing
 }
 
 /// Formats a list as Go's `%q` does.
-pub(super) fn format_go_strings(list: &[String]) -> String {
+pub(super) fn format_as_go_string_slice(list: &[String]) -> String {
     let quoted: Vec<String> = list.iter().map(|item| format!("{item:?}")).collect();
     format!("[{}]", quoted.join(" "))
 }

@@ -116,7 +116,7 @@ impl Store {
 
     /// Returns the number of creations and deletions for each object name. Keys have the form
     /// `RESOURCE NAMESPACE/NAME`.
-    pub(crate) fn churn_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
+    pub(crate) fn create_delete_counts(&self) -> &BTreeMap<String, CreateDeleteCounts> {
         &self.churn
     }
 
@@ -375,7 +375,7 @@ mod tests {
         assert_eq!(last["metadata"]["resourceVersion"], "3");
         assert_eq!(store.revision(), 3);
         let once = CreateDeleteCounts { created: 1, deleted: 1 };
-        assert_eq!(store.churn_counts()["things ns/a"], once);
+        assert_eq!(store.create_delete_counts()["things ns/a"], once);
         assert!(store.remove(at(2), "things", (*created).clone()).is_none());
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     owners,
-    write::{WriteContext, WriteOutcome, check_custom_resource_size, check_type_meta},
+    write::{WriteContext, WriteOutcome, check_custom_resource_size, fill_and_check_type_meta},
 };
 use crate::{
     api::{
@@ -59,7 +59,7 @@ impl ApiServer {
         subresource: &str,
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
-        check_type_meta(resource, &mut object)?;
+        fill_and_check_type_meta(resource, &mut object)?;
         let live = self.get_in_storage_version(resource, object.namespace(), object.name())?;
         let live = self.registry.to_served_version(resource, live);
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
@@ -116,7 +116,7 @@ impl ApiServer {
             }
         }
         check_custom_resource_size(writer, r, &object)?;
-        Ok(self.store_or_finish_deletion(writer, r, object, live))
+        Ok(self.store_or_remove_object(writer, r, object, live))
     }
 
     fn validate_change(
@@ -144,7 +144,7 @@ impl ApiServer {
     }
 
     /// Stores the object if it changed, or removes it if it is terminating and nothing blocks its deletion any more.
-    fn store_or_finish_deletion(
+    fn store_or_remove_object(
         &mut self,
         writer: &WriteContext,
         resource: &Resource,
@@ -156,7 +156,7 @@ impl ApiServer {
             self.remove_from_store(writer, resource, (**live).clone());
             return Arc::new(object);
         }
-        if object == **live && self.is_rewrite_a_no_op(resource, live) {
+        if object == **live && self.matches_stored_object(resource, live) {
             return Arc::clone(live);
         }
         self.store_unless_dry_run(writer, resource, object)
@@ -164,7 +164,7 @@ impl ApiServer {
 
     /// Whether the stored object equals `served` after `served` is converted to the storage version. `served` is the
     /// object as clients see it. The two can differ without any edit, if the CRD's storage version has changed.
-    fn is_rewrite_a_no_op(&self, resource: &Resource, served: &Arc<Value>) -> bool {
+    fn matches_stored_object(&self, resource: &Resource, served: &Arc<Value>) -> bool {
         self.store.get(&resource.id, served.namespace(), served.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, served)
                 || **stored == self.convert_to_storage_version(resource, (**served).clone())

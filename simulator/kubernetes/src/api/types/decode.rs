@@ -31,7 +31,7 @@ pub(crate) fn normalize_as_go_type(
 
 /// Decodes the `metadata` of a custom resource, and returns the paths of unknown fields.
 pub(crate) fn decode_metadata(object: &mut Value) -> Result<Vec<String>, DecodeError> {
-    let unknown = normalize_as_go_type(&mut object["metadata"], &TypeTable::object_meta())?;
+    let unknown = normalize_as_go_type(&mut object["metadata"], &TypeTable::object_meta_type())?;
     Ok(unknown.iter().map(|path| format!("metadata.{path}")).collect())
 }
 

@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::wire::protobuf;
-use crate::schema::{recorded_schemas, ref_name};
+use crate::schema::{recorded_schemas, referenced_schema_name};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum GoType {
@@ -77,7 +77,7 @@ impl TypeTable {
         self.structs.get(name)
     }
 
-    pub(super) fn object_meta() -> GoType {
+    pub(super) fn object_meta_type() -> GoType {
         GoType::Struct("io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta".into())
     }
 
@@ -113,7 +113,7 @@ fn go_struct_from_schema(name: &str, schema: &Value, properties: &Map<String, Va
 }
 
 fn go_type_from_schema(schema: &Value) -> GoType {
-    if let Some(name) = ref_name(schema) {
+    if let Some(name) = referenced_schema_name(schema) {
         return go_type_for_schema_name(name);
     }
     match (schema["type"].as_str(), schema["format"].as_str()) {

@@ -27,7 +27,7 @@ impl ApiServer {
         target: &ResourcePath,
     ) -> HandlerResult {
         let options = parse_delete_options(call)?;
-        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
+        let writer = WriteContext { dry_run: options.dry_run, ..call.to_write_context()? };
         let place = (target.namespace(), target.name());
         let mut response = match self.delete_object(&writer, &target.r, place, &options.options)? {
             DeleteOutcome::Gone(object) if !target.r.returns_deleted => {
@@ -70,7 +70,7 @@ impl ApiServer {
             return Err(ApiError::plain_text_not_found());
         }
         let options = parse_delete_options(call)?;
-        let writer = WriteContext { dry_run: options.dry_run, ..call.write_context()? };
+        let writer = WriteContext { dry_run: options.dry_run, ..call.to_write_context()? };
         let selector = self.parse_selector(&call.query, target)?;
         let listed =
             self.list_page(&target.r, target.namespace.as_deref(), &selector, &Query::default())?;
@@ -101,8 +101,11 @@ struct ParsedDeleteOptions {
 
 fn parse_delete_options(call: &ParsedApiRequest) -> ApiResult<ParsedDeleteOptions> {
     let body = call.request.body();
-    let given =
-        if body.is_empty() { Value::Null } else { json::parse_options(body, call.media_type())? };
+    let given = if body.is_empty() {
+        Value::Null
+    } else {
+        json::parse_options_body(body, call.media_type())?
+    };
     // A body overrides the whole query string, including options that the body does not set.
     let no_query = Query::default();
     let query = if body.is_empty() { &call.query } else { &no_query };

@@ -99,7 +99,7 @@ impl<'a> ParsedApiRequest<'a> {
     }
 
     /// Returns the options of a write. The field manager is the `fieldManager` parameter, or else the client's name.
-    pub(crate) fn write_context(&self) -> ApiResult<WriteContext<'_>> {
+    pub(crate) fn to_write_context(&self) -> ApiResult<WriteContext<'_>> {
         let manager = self.query.get("fieldManager").unwrap_or_else(|| self.client_name());
         let options = match *self.request.method() {
             Method::PUT => "UpdateOptions",

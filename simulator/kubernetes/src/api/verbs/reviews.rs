@@ -49,28 +49,35 @@ impl ApiServer {
             review = json!({});
         }
         if let ["namespaces", namespace, _] = rest {
-            check_local_review(&review, namespace)?;
+            check_local_access_review_namespace(&review, namespace)?;
         }
         let caller = call.user.clone().unwrap_or_else(User::administrator);
-        review["status"] = self.review_status(kind, &review["spec"], &caller)?;
+        review["status"] = self.build_review_status(kind, &review["spec"], &caller)?;
         review["apiVersion"] = format!("{group}/v1").into();
         review["kind"] = kind.into();
         Ok(Some(Reply::json(201, &review)))
     }
 
-    fn review_status(&self, kind: &'static str, spec: &Value, caller: &User) -> ApiResult<Value> {
+    fn build_review_status(
+        &self,
+        kind: &'static str,
+        spec: &Value,
+        caller: &User,
+    ) -> ApiResult<Value> {
         let user = match kind {
             "SelfSubjectReview" => {
                 return Ok(json!({"userInfo": {"username": caller.name, "groups": caller.groups}}));
             }
-            "SelfSubjectRulesReview" => return self.rules_review(caller, spec.text("/namespace")),
+            "SelfSubjectRulesReview" => {
+                return self.evaluate_self_subject_rules_review(caller, spec.text("/namespace"));
+            }
             "SelfSubjectAccessReview" => caller,
             _ => &User {
                 name: spec.text("/user").to_owned(),
                 groups: string_items(&spec["groups"]).map(str::to_owned).collect(),
             },
         };
-        let request = reviewed_request(spec, user).map_err(|cause| {
+        let request = parse_access_review_attributes(spec, user).map_err(|cause| {
             let group = AUTHORIZATION_GROUP.into();
             ApiError::invalid(&Resource { kind: kind.into(), group, ..ROLES.clone() }, "", &[cause])
         })?;
@@ -82,7 +89,7 @@ impl ApiServer {
         Ok(status)
     }
 
-    fn rules_review(&self, user: &User, namespace: &str) -> ApiResult<Value> {
+    fn evaluate_self_subject_rules_review(&self, user: &User, namespace: &str) -> ApiResult<Value> {
         if namespace.is_empty() {
             return Err(ApiError::bad_request("no namespace on request"));
         }
@@ -99,7 +106,7 @@ impl ApiServer {
 }
 
 /// Rejects a `LocalSubjectAccessReview` that asks about anything outside the namespace in its URL.
-fn check_local_review(review: &Value, namespace: &str) -> ApiResult {
+fn check_local_access_review_namespace(review: &Value, namespace: &str) -> ApiResult {
     if review.text("/spec/resourceAttributes/namespace") == namespace {
         return Ok(());
     }
@@ -109,7 +116,10 @@ fn check_local_review(review: &Value, namespace: &str) -> ApiResult {
 }
 
 /// Returns the request that an access review asks about.
-fn reviewed_request(spec: &Value, user: &User) -> Result<RequestAttributes, StatusCause> {
+fn parse_access_review_attributes(
+    spec: &Value,
+    user: &User,
+) -> Result<RequestAttributes, StatusCause> {
     if user.name.is_empty() && user.groups.is_empty() {
         let why = "at least one of user or group must be specified";
         return Err(StatusCause::invalid_string_value("spec.user", "", why));

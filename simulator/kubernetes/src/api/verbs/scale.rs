@@ -42,7 +42,7 @@ impl ApiServer {
             "get" | "update" => None,
             _ => return Err(ApiError::method_not_allowed()),
         };
-        let mut writer = call.write_context()?;
+        let mut writer = call.to_write_context()?;
         // An invalid body is reported before a missing object.
         let given = match kind {
             Some(PatchKind::Apply) => {
@@ -82,7 +82,7 @@ impl ApiServer {
         let path: Vec<&str> = paths.spec.split('.').collect();
         let owners = ScaleFieldOwnership::from_object(live, &path);
         let scale = build_scale_subresource(&paths, live);
-        let owned = owners.copy_to_scale(scale.clone());
+        let owned = owners.copy_owners_to_scale(scale.clone());
         let tracked_as = patching::field_manager_for(&writer, &to_scale_subresource(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
@@ -109,7 +109,7 @@ impl ApiServer {
         // of the replica count, unless the body has `kind` and `apiVersion`.
         let drops_managers = kind.is_none() && !is_built_in(r) && !body_has_type_meta(call);
         let tracked = if drops_managers { &Value::Null } else { &written };
-        owners.copy_to_object(tracked, &r.api_version(), &mut object);
+        owners.copy_owners_to_object(tracked, &r.api_version(), &mut object);
         schema::restore_times_if_unchanged(live, &mut object);
         writer.tracked = true;
         Ok(self.update_object(&writer, r, "", object)?.object)

@@ -67,7 +67,7 @@ fn parse_label_selector(text: &str) -> ApiResult<Vec<Value>> {
     let last = parts.len() - 1;
     let parse = |(index, part): (usize, &str)| match part.trim() {
         "" => Err(empty_requirement_error(index, last)),
-        part => parse_requirement(part),
+        part => parse_label_requirement(part),
     };
     parts.into_iter().enumerate().map(parse).collect()
 }
@@ -97,7 +97,7 @@ fn split_outside_parentheses(text: &str) -> Vec<&str> {
     parts
 }
 
-fn parse_requirement(text: &str) -> ApiResult<Value> {
+fn parse_label_requirement(text: &str) -> ApiResult<Value> {
     let expression = |key: &str, operator: &str, values: &[&str]| {
         Ok(json!({"key": parse_label_key(key)?, "operator": operator, "values": values}))
     };

@@ -14,7 +14,7 @@ use crate::{
         storage::{
             patching::PatchKind,
             update::{check_uid, requested_resource_version},
-            write::{WriteContext, WriteOutcome, check_type_meta},
+            write::{WriteContext, WriteOutcome, fill_and_check_type_meta},
         },
         types::{TypeTable, decode::normalize_as_go_type},
         wire::{
@@ -86,7 +86,7 @@ impl ApiServer {
         target: &ResourcePath,
     ) -> HandlerResult {
         let kind = patch_kind(call, &target.r)?;
-        let mut writer = call.write_context()?;
+        let mut writer = call.to_write_context()?;
         let (body, media_type) = (call.request.body(), call.media_type());
         let patch = match kind {
             PatchKind::Apply => json::parse_json_or_yaml_body(body, media_type, &target.r.kind)?,
@@ -137,7 +137,7 @@ impl ApiServer {
             Some(_) => fill_and_check_apply_name(target, applied)?,
             None => (fill_and_check_name_from_url(target, applied)?, None),
         };
-        check_type_meta(r, &mut applied)?;
+        fill_and_check_type_meta(r, &mut applied)?;
         if live.is_none() {
             // There is no live object to compare the `resourceVersion` with.
             metadata::metadata_mut(&mut applied).remove("resourceVersion");
@@ -173,7 +173,7 @@ impl ApiServer {
         call: &'c ParsedApiRequest,
         resource: &Resource,
     ) -> ApiResult<(WriteContext<'c>, Value)> {
-        let mut writer = call.write_context()?;
+        let mut writer = call.to_write_context()?;
         let object = self.parse_body_as_object(call, resource, &mut writer)?;
         for (field, name) in [("kind", "Kind"), ("apiVersion", "apiVersion")] {
             let missing = object[field].as_str().is_none_or(str::is_empty);

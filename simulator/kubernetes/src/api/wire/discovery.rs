@@ -10,14 +10,14 @@ use crate::api::{
     ApiError, ApiResult, ApiServer, Resource, kinds::Subresource, names::api_version_sort_key,
 };
 
-type ResourcesByVersion = BTreeMap<(String, String), Vec<Arc<Resource>>>;
+type ResourcesByGroupVersion = BTreeMap<(String, String), Vec<Arc<Resource>>>;
 
 const SUBRESOURCE_VERBS: &[&str] = &["get", "patch", "update"];
 
 impl ApiServer {
     /// Returns the served resources of each group and version, sorted by plural name.
-    pub(crate) fn resources_by_group_version(&self) -> ResourcesByVersion {
-        let mut served = ResourcesByVersion::new();
+    pub(crate) fn resources_by_group_version(&self) -> ResourcesByGroupVersion {
+        let mut served = ResourcesByGroupVersion::new();
         for r in self.registry.all_served_resources() {
             let key = (r.group.to_string(), r.version.to_string());
             served.entry(key).or_default().push(Arc::clone(r));

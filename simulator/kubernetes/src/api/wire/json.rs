@@ -10,7 +10,7 @@ use serde_json::{Map, Number, Value};
 use crate::api::{ApiError, ApiResult};
 
 /// The maximum number of bytes of an unparsable body that an error message quotes.
-const MAX_QUOTED_BYTES: usize = 30;
+const MAX_BODY_BYTES_IN_ERROR: usize = 30;
 
 pub(crate) struct ParsedBody {
     pub(crate) value: Value,
@@ -68,13 +68,13 @@ pub(crate) fn unrecognized_body_error(
     expected_kind: &str,
     reason: impl fmt::Display,
 ) -> ApiError {
-    let start = &body[..body.len().min(MAX_QUOTED_BYTES)];
+    let start = &body[..body.len().min(MAX_BODY_BYTES_IN_ERROR)];
     let mut shown = match body.first() {
         None => "<empty>".to_owned(),
         Some(b'{') => String::from_utf8_lossy(start).into_owned(),
         Some(_) => start.iter().map(|b| format!("{b:02x}")).collect(),
     };
-    if body.len() > MAX_QUOTED_BYTES {
+    if body.len() > MAX_BODY_BYTES_IN_ERROR {
         shown.push_str(" ...");
     }
     ApiError::bad_request(format!(
@@ -83,7 +83,7 @@ pub(crate) fn unrecognized_body_error(
 }
 
 /// Parses options such as `DeleteOptions`. Invalid JSON fails with 500 rather than 400, as in kube-apiserver.
-pub(crate) fn parse_options(body: &[u8], media_type: &str) -> ApiResult<Value> {
+pub(crate) fn parse_options_body(body: &[u8], media_type: &str) -> ApiResult<Value> {
     let parsed = parse_json_or_yaml_body(body, media_type, "");
     parsed.map(|parsed| parsed.value).map_err(|bad_request| match parse_json(body) {
         Err(error) => ApiError::new(500, "", parse_error_message(&error)),

@@ -11,8 +11,8 @@ use serde_json::{Map, Value, json};
 
 use super::response::Reply;
 use crate::{
-    api::{ApiError, ApiResult, ApiServer, Resource, custom::CustomVersion},
-    schema::{recorded_schemas, ref_name},
+    api::{ApiError, ApiResult, ApiServer, Resource, custom::ServedCrdVersion},
+    schema::{recorded_schemas, referenced_schema_name},
 };
 
 impl ApiServer {
@@ -86,7 +86,7 @@ fn add_schema_and_references(name: &str, schemas: &mut Map<String, Value>) {
 }
 
 fn add_referenced_schemas(schema: &Value, schemas: &mut Map<String, Value>) {
-    if let Some(name) = ref_name(schema) {
+    if let Some(name) = referenced_schema_name(schema) {
         add_schema_and_references(name, schemas);
     }
     let fields = schema.as_object().into_iter().flatten().map(|(_, value)| value);
@@ -99,7 +99,7 @@ fn crd_openapi_schema_name(resource: &Resource) -> String {
     format!("{}.{}.{}", reversed.join("."), resource.version, resource.kind)
 }
 
-fn crd_openapi_schema(resource: &Resource, version: &CustomVersion) -> Value {
+fn crd_openapi_schema(resource: &Resource, version: &ServedCrdVersion) -> Value {
     let mut schema = version.openapi.clone();
     crate::api::metadata::ensure_object(&mut schema["properties"])
         .extend(recorded_schemas().object.clone());

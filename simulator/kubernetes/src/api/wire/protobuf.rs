@@ -59,7 +59,7 @@ pub(crate) fn decode_protobuf_to_json(body: &[u8]) -> Result<Value, ProtobufErro
             _ => {}
         }
     }
-    let Some(message) = message_for_kind(&version, &kind) else {
+    let Some(message) = message_definition_for_kind(&version, &kind) else {
         return Err(ProtobufError::UnknownKind { kind, version });
     };
     let mut object = decode_message(message, &encoded)?;
@@ -147,7 +147,7 @@ fn parse_field_definition(text: &'static str) -> Option<(u64, FieldDefinition)> 
 }
 
 /// Returns the protobuf message definition for an `apiVersion` and `kind`, or `None` if the kind is unknown.
-fn message_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
+fn message_definition_for_kind(version: &str, kind: &str) -> Option<&'static MessageDefinition> {
     let (group, number) = version.rsplit_once('/').unwrap_or(("core", version));
     let group = group.split('.').next().unwrap_or_default();
     let name = match kind {

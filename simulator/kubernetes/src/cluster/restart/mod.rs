@@ -25,20 +25,20 @@ use self::{
 };
 use super::{
     ApiRequest, Cluster,
-    service::{Account, Caller},
+    service::{Caller, ServiceAccountRef},
 };
 
 /// The default time without writes after which a controller counts as done. It is longer than the common requeue
 /// interval of five minutes.
 const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
 /// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
-const MAX_QUIET_PERIODS: u32 = 10;
+const STEP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
 /// The maximum number of writes per run. Without it, a write loop would take minutes of real time to time out.
-const MAX_WRITES: usize = 1_000;
+const MAX_WRITES_PER_RUN: usize = 1_000;
 /// The delay between killing the controller and starting it again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The stack size of the check's thread. Controller futures are large in debug builds.
-const STACK_BYTES: usize = 8 << 20;
+const CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 
 /// Checks that a controller produces the same cluster state even if it crashes after any one of its writes.
 ///
@@ -55,7 +55,7 @@ pub struct RestartCheck<'a> {
     setup: Box<dyn Step + 'a>,
     controller: Box<dyn Fn(Client) -> LocalBoxFuture<'a, ()> + Send + 'a>,
     steps: Vec<Box<dyn Step + 'a>>,
-    account: Option<Account>,
+    account: Option<ServiceAccountRef>,
     ignored: Vec<(String, String)>,
     quiet_period: Duration,
 }
@@ -136,8 +136,9 @@ impl<'a> RestartCheck<'a> {
     pub fn run(self) -> Result<Vec<ApiRequest>, RestartError> {
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("restart check".to_owned());
-            let thread =
-                thread.stack_size(STACK_BYTES).spawn_scoped(scope, move || self.compare_runs());
+            let thread = thread
+                .stack_size(CHECK_THREAD_STACK_BYTES)
+                .spawn_scoped(scope, move || self.compare_runs());
             let thread = thread.map_err(RestartFailure::Runtime)?;
             thread.join().unwrap_or_else(|panic| resume_unwind(panic))
         })
@@ -147,21 +148,24 @@ impl<'a> RestartCheck<'a> {
         let expected = self.run_once(&WriteLog::with_kill_after_write(None))?;
         // A second undisturbed run keeps random values from being blamed on a restart.
         let repeated = self.run_once(&WriteLog::with_kill_after_write(None))?;
-        if let Some(diff) = state::diff(&expected.states, &repeated.states) {
+        if let Some(diff) = state::describe_first_state_mismatch(&expected.states, &repeated.states)
+        {
             return Err(RestartFailure::NotRepeatable { diff }.into());
         }
         let mut restarts = Vec::new();
         for number in 1..=expected.writes.max(repeated.writes) {
             let log = WriteLog::with_kill_after_write(Some(number));
-            let failed = |failure| RestartError { restart: log.write_before_kill(), failure };
+            let failed = |failure| RestartError { restart: log.last_write_before_kill(), failure };
             let actual = self.run_once(&log).map_err(failed)?;
-            if let Some(diff) = state::diff(&expected.states, &actual.states) {
-                return Err(failed(match log.write_before_kill() {
+            if let Some(diff) =
+                state::describe_first_state_mismatch(&expected.states, &actual.states)
+            {
+                return Err(failed(match log.last_write_before_kill() {
                     Some(_) => RestartFailure::Diverged { diff },
                     None => RestartFailure::NotRepeatable { diff },
                 }));
             }
-            restarts.extend(log.write_before_kill().map(|it| *it.1));
+            restarts.extend(log.last_write_before_kill().map(|it| *it.1));
         }
         if restarts.is_empty() { Err(RestartFailure::NeverWrote.into()) } else { Ok(restarts) }
     }
@@ -174,18 +178,18 @@ impl<'a> RestartCheck<'a> {
             let cluster = Cluster::start();
             self.run_step(&cluster, 0, &*self.setup).await?;
             let mut ages = ObjectCreationSteps::default();
-            ages.record(&cluster.server.api.lock(), "by the setup");
+            ages.record_new_objects(&cluster.server.api.lock(), "by the setup");
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
-                () = log.wait_for_more_attempts_than(MAX_WRITES) => Err(log.never_settled_error()),
+                () = log.wait_until_write_attempts_exceed(MAX_WRITES_PER_RUN) => Err(log.never_settled_error()),
                 outcome = self.run_steps(&cluster, log, ages) => outcome,
             };
             let requests = cluster.denied_requests();
             if !requests.is_empty() {
                 return Err(RestartFailure::Denied { requests });
             }
-            check_nothing_unsupported(log.unserved_requests())?;
+            fail_on_unsupported_features(log.unsupported_requests())?;
             outcome
         };
         panics::catch_all_panics(|| runtime.block_on(run))
@@ -198,7 +202,7 @@ impl<'a> RestartCheck<'a> {
         log: &WriteLog,
     ) -> Result<Infallible, RestartFailure> {
         loop {
-            let process = log.start_process();
+            let process = log.new_controller_process();
             let (account, client_process) = (self.account.clone(), Some(process.clone()));
             let caller = Caller::Controller { account, process: client_process };
             tokio::select! {
@@ -226,8 +230,8 @@ impl<'a> RestartCheck<'a> {
             }
             self.wait_until_settled(log).await?;
             let api = cluster.server.api.lock();
-            check_nothing_unsupported(state::unmodelled_features(&api))?;
-            creation_steps.record(&api, &format!("after {}", state::step_name(number)));
+            fail_on_unsupported_features(state::unmodelled_features(&api))?;
+            creation_steps.record_new_objects(&api, &format!("after {}", state::step_name(number)));
             states.push(ClusterState::capture(
                 &api,
                 log.generated_names(),
@@ -244,16 +248,16 @@ impl<'a> RestartCheck<'a> {
         step_number: usize,
         step: &(dyn Step + 'a),
     ) -> Result<(), RestartFailure> {
-        let finished = timeout(self.time_limit(), step.run(cluster)).await;
+        let finished = timeout(self.step_timeout(), step.run(cluster)).await;
         finished.map_err(|_| RestartFailure::StepTimedOut { step: step_number })
     }
 
     async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
-        let next_attempt = || log.wait_for_more_attempts_than(log.attempt_count());
+        let next_attempt = || log.wait_until_write_attempts_exceed(log.write_attempt_count());
         let quiet = async {
             while timeout(self.quiet_period_with_restart_delay(), next_attempt()).await.is_ok() {}
         };
-        timeout(self.time_limit(), quiet).await.map_err(|_| log.never_settled_error())
+        timeout(self.step_timeout(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
     /// Returns how long to wait for another write before the controller counts as done. The restart delay is added to
@@ -262,12 +266,12 @@ impl<'a> RestartCheck<'a> {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }
 
-    fn time_limit(&self) -> Duration {
-        self.quiet_period_with_restart_delay().saturating_mul(MAX_QUIET_PERIODS)
+    fn step_timeout(&self) -> Duration {
+        self.quiet_period_with_restart_delay().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
     }
 }
 
-fn check_nothing_unsupported(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
+fn fail_on_unsupported_features(unserved: BTreeSet<String>) -> Result<(), RestartFailure> {
     let what: Vec<String> = unserved.into_iter().collect();
     if what.is_empty() { Ok(()) } else { Err(RestartFailure::NotServed { what }) }
 }

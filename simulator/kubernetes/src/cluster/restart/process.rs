@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The number of recent writes that [`RestartFailure::NeverSettled`] lists.
-const MAX_WRITES_IN_ERROR: usize = 5;
+const MAX_WRITES_SHOWN_IN_ERROR: usize = 5;
 
 #[derive(Default)]
 struct WriteLogState {
@@ -51,7 +51,7 @@ impl WriteLog {
         }))
     }
 
-    pub(super) fn start_process(&self) -> Process {
+    pub(super) fn new_controller_process(&self) -> Process {
         Process { log: self.clone(), earlier_kills: self.0.borrow().kills }
     }
 
@@ -59,12 +59,12 @@ impl WriteLog {
         self.0.borrow().writes.len()
     }
 
-    pub(super) fn attempt_count(&self) -> usize {
+    pub(super) fn write_attempt_count(&self) -> usize {
         self.0.borrow().attempts.len()
     }
 
     /// Returns the last write before the controller was killed, as (1-based write number, request).
-    pub(super) fn write_before_kill(&self) -> Option<(usize, Box<ApiRequest>)> {
+    pub(super) fn last_write_before_kill(&self) -> Option<(usize, Box<ApiRequest>)> {
         let record = self.0.borrow();
         let number = record.kill_after?;
         Some((number, Box::new(record.writes.get(number - 1)?.clone())))
@@ -74,17 +74,17 @@ impl WriteLog {
         self.0.borrow().generated_names.clone()
     }
 
-    pub(super) fn unserved_requests(&self) -> BTreeSet<String> {
+    pub(super) fn unsupported_requests(&self) -> BTreeSet<String> {
         self.0.borrow().unserved.clone()
     }
 
     pub(super) fn never_settled_error(&self) -> RestartFailure {
         let writes = &self.0.borrow().attempts;
-        let last_writes = writes[writes.len().saturating_sub(MAX_WRITES_IN_ERROR)..].to_vec();
+        let last_writes = writes[writes.len().saturating_sub(MAX_WRITES_SHOWN_IN_ERROR)..].to_vec();
         RestartFailure::NeverSettled { last_writes }
     }
 
-    pub(super) async fn wait_for_more_attempts_than(&self, count: usize) {
+    pub(super) async fn wait_until_write_attempts_exceed(&self, count: usize) {
         self.wait_for(|record| record.attempts.len() > count).await;
     }
 
@@ -149,7 +149,10 @@ impl Process {
                 self.log.0.send_modify(|record| record.attempts.push(attempt()));
             }
         }
-        if !changes.iter().any(|change| state::is_resource_compared(change.resource_id())) {
+        if !changes
+            .iter()
+            .any(|change| state::is_resource_compared_between_runs(change.resource_id()))
+        {
             return;
         }
         self.log.0.send_modify(|record| {

@@ -26,7 +26,7 @@ const GENERATED_SUFFIX_PLACEHOLDER: &str = "*****";
 
 /// Masks the random `generateName` suffix in the name of a deleted object. Live objects get a different mask, so that a
 /// dangling reference does not compare equal to a valid one.
-const DELETED_SUFFIX_PLACEHOLDER: &str = "#####";
+const DELETED_OBJECT_SUFFIX_PLACEHOLDER: &str = "#####";
 
 /// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
 const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
@@ -41,7 +41,7 @@ const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
 ];
 
 /// Pairs of (regex, placeholder) that mask values that vary between runs: UIDs, timestamps, IPs and token volume names.
-static ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
+static CLUSTER_ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     let patterns = [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
         (r"[0-9]{4}(-[0-9]{2}){2}[T ][0-9:]{8}(\.[0-9]+)?(Z| UTC|[+-][0-9:]{5})", "<time>"),
@@ -53,11 +53,11 @@ static ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| 
 });
 
 /// A flattened object: maps the JSON pointer of each leaf field to its value as JSON text.
-type Fields = BTreeMap<String, String>;
+type FlattenedObject = BTreeMap<String, String>;
 
 /// A snapshot of all objects except Events and Leases, keyed by `KIND NAMESPACE/NAME`. Random `generateName` suffixes
 /// are masked, so several objects can share a key.
-pub(super) struct ClusterState(BTreeMap<String, Vec<Fields>>);
+pub(super) struct ClusterState(BTreeMap<String, Vec<FlattenedObject>>);
 
 /// Maps each object's UID to the test step that created the object. Comparing these steps reveals an object that only
 /// one run deleted and recreated. The UIDs themselves cannot be compared, because they vary between runs.
@@ -66,7 +66,7 @@ pub(super) struct ObjectCreationSteps(BTreeMap<String, String>);
 
 impl ObjectCreationSteps {
     /// Tags each object created since the last call with `step_label`, such as "by the setup" or "after step 1".
-    pub(super) fn record(&mut self, api: &ApiServer, step_label: &str) {
+    pub(super) fn record_new_objects(&mut self, api: &ApiServer, step_label: &str) {
         for object in api.resources().iter().flat_map(|resource| api.list(resource, None)) {
             self.0
                 .entry(object.uid().to_owned())
@@ -86,7 +86,7 @@ pub(super) fn unmodelled_features(api: &ApiServer) -> BTreeSet<String> {
     unmodelled.map(|it| it.text("/message").to_owned()).collect()
 }
 
-pub(super) fn is_resource_compared(resource_id: &str) -> bool {
+pub(super) fn is_resource_compared_between_runs(resource_id: &str) -> bool {
     resource_id != EVENTS.id && resource_id != LEASES.id
 }
 
@@ -109,20 +109,21 @@ impl ClusterState {
         ignored: &[(String, String)],
     ) -> Self {
         let resources = api.resources();
-        let compared = resources.iter().filter(|resource| is_resource_compared(&resource.id));
+        let compared =
+            resources.iter().filter(|resource| is_resource_compared_between_runs(&resource.id));
         let objects: Vec<_> = compared.map(|it| (it, api.list(it, None))).collect();
         let all = objects.iter().flat_map(|(_, objects)| objects);
         let live = all
             .filter_map(|object| generated_name(object))
             .map(|it| (it, GENERATED_SUFFIX_PLACEHOLDER));
-        let deleted = generated.into_iter().map(|name| (name, DELETED_SUFFIX_PLACEHOLDER));
+        let deleted = generated.into_iter().map(|name| (name, DELETED_OBJECT_SUFFIX_PLACEHOLDER));
         let mut generated: BTreeMap<String, &str> = deleted.collect();
         generated.extend(live);
         let mut generated: Vec<(String, &str)> = generated.into_iter().collect();
         // A generated name can be the prefix of another one, as with a Job and its pods.
         generated.sort_by_key(|(name, _)| Reverse(name.len()));
 
-        let mut state = BTreeMap::<String, Vec<Fields>>::new();
+        let mut state = BTreeMap::<String, Vec<FlattenedObject>>::new();
         for (resource, objects) in &objects {
             for object in objects {
                 let normalizer = ObjectNormalizer {
@@ -153,14 +154,14 @@ struct ObjectNormalizer<'a> {
 }
 
 impl ObjectNormalizer<'_> {
-    fn normalized_fields(&self, ignored: &[(String, String)]) -> Fields {
+    fn normalized_fields(&self, ignored: &[(String, String)]) -> FlattenedObject {
         let mut object = self.object.clone();
         if let Some(metadata) = object["metadata"].as_object_mut() {
             metadata.remove("managedFields");
             metadata.remove("generation");
         }
-        let mut fields = Fields::new();
-        flatten("", &self.normalize_value(&object), &mut fields);
+        let mut fields = FlattenedObject::new();
+        flatten_to_json_pointers("", &self.normalize_value(&object), &mut fields);
         fields.extend(
             self.ages.0.get(object.uid()).map(|it| ("/metadata/uid".to_owned(), it.clone())),
         );
@@ -222,24 +223,24 @@ impl ObjectNormalizer<'_> {
                 text = text.replace(name, &format!("{prefix}{suffix}"));
             }
         }
-        for (pattern, replacement) in ASSIGNED_VALUE_PATTERNS.iter() {
+        for (pattern, replacement) in CLUSTER_ASSIGNED_VALUE_PATTERNS.iter() {
             text = pattern.replace_all(&text, *replacement).into_owned();
         }
         text
     }
 }
 
-fn flatten(path: &str, value: &Value, fields: &mut Fields) {
+fn flatten_to_json_pointers(path: &str, value: &Value, fields: &mut FlattenedObject) {
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {
                 let key = key.replace('~', "~0").replace('/', "~1");
-                flatten(&format!("{path}/{key}"), value, fields);
+                flatten_to_json_pointers(&format!("{path}/{key}"), value, fields);
             }
         }
         Value::Array(items) if !items.is_empty() => {
             for (index, value) in items.iter().enumerate() {
-                flatten(&format!("{path}/{index}"), value, fields);
+                flatten_to_json_pointers(&format!("{path}/{index}"), value, fields);
             }
         }
         _ => drop(fields.insert(path.to_owned(), value.to_string())),
@@ -247,7 +248,10 @@ fn flatten(path: &str, value: &Value, fields: &mut Fields) {
 }
 
 /// Compares the cluster states of two runs after the setup and after each step, and describes the first mismatch.
-pub(super) fn diff(expected: &[ClusterState], actual: &[ClusterState]) -> Option<String> {
+pub(super) fn describe_first_state_mismatch(
+    expected: &[ClusterState],
+    actual: &[ClusterState],
+) -> Option<String> {
     expected.iter().zip(actual).enumerate().find_map(|(step, (expected, actual))| {
         let keys: BTreeSet<&String> = expected.0.keys().chain(actual.0.keys()).collect();
         let lines = keys.into_iter().flat_map(|key| {
@@ -261,7 +265,11 @@ pub(super) fn diff(expected: &[ClusterState], actual: &[ClusterState]) -> Option
     })
 }
 
-fn diff_objects(key: &str, expected: &[Fields], actual: &[Fields]) -> Vec<String> {
+fn diff_objects(
+    key: &str,
+    expected: &[FlattenedObject],
+    actual: &[FlattenedObject],
+) -> Vec<String> {
     match (expected.len(), actual.len()) {
         (1, 0) => return vec![format!("- {key}")],
         (0, 1) => return vec![format!("+ {key}")],

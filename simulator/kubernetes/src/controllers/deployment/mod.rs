@@ -55,8 +55,9 @@ impl Controller for DeploymentController {
             return Ok(Requeue::No);
         };
         let sets = cluster.list(&REPLICA_SETS, Some(&key.namespace));
-        let mut sets = workload::claim_dependents(cluster, &stored, &REPLICA_SETS, sets, |_| {})?;
-        sets.sort_by_cached_key(|set| (set.created_at(), revisions::revision(set)));
+        let mut sets =
+            workload::adopt_and_release_dependents(cluster, &stored, &REPLICA_SETS, sets, |_| {})?;
+        sets.sort_by_cached_key(|set| (set.created_at(), revisions::replica_set_revision(set)));
         let mut sync = DeploymentSync {
             spec: DeploymentSpec::from_deployment(&stored),
             new: sets.iter().position(|set| revisions::has_same_template(set, &stored)),
@@ -64,7 +65,7 @@ impl Controller for DeploymentController {
             sets,
             cluster,
         };
-        let outcome = sync.run();
+        let outcome = sync.reconcile_deployment();
         if sync.deployment != *stored {
             sync.cluster.update_status(&DEPLOYMENTS, sync.deployment)?;
         }
@@ -92,27 +93,27 @@ struct DeploymentSync<'a, 'c> {
 }
 
 impl DeploymentSync<'_, '_> {
-    fn run(&mut self) -> ApiResult<Requeue> {
+    fn reconcile_deployment(&mut self) -> ApiResult<Requeue> {
         if self.deployment.is_terminating() {
-            self.update_counts();
+            self.update_counts_and_availability();
             return Ok(Requeue::No);
         }
         self.update_paused_condition();
-        self.sync_revision()?;
-        if self.spec.paused || self.is_scaling() {
-            self.scale()?;
+        self.sync_new_replica_set()?;
+        if self.spec.paused || self.has_replica_count_changed() {
+            self.scale_replica_sets()?;
             if self.spec.paused {
                 self.truncate_history()?;
             }
-            self.update_counts();
+            self.update_counts_and_availability();
             return Ok(Requeue::No);
         }
         if self.spec.rolling {
-            self.roll_out()?;
+            self.advance_rolling_update()?;
         } else {
-            self.recreate()?;
+            self.advance_recreate_rollout()?;
         }
-        if self.is_complete() {
+        if self.is_rollout_complete() {
             self.truncate_history()?;
         }
         Ok(self.update_rollout_status())
@@ -124,11 +125,11 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Returns `spec.replicas` of the ReplicaSet at `index`.
-    fn size(&self, index: usize) -> i64 {
+    fn replica_set_size(&self, index: usize) -> i64 {
         integer_at(&self.sets[index], "/spec/replicas")
     }
 
-    fn available_pods(&self, index: usize) -> i64 {
+    fn available_pod_count(&self, index: usize) -> i64 {
         integer_at(&self.sets[index], "/status/availableReplicas")
     }
 

@@ -10,11 +10,11 @@ use crate::{
     controllers::{
         client::ApiResult,
         object::{Meta, controller_reference, ensure_object_at},
-        workload::{integer_at, is_namespace_terminating, template_hash},
+        workload::{integer_at, is_namespace_terminating_error, template_hash},
     },
 };
 
-const HASH_LABEL: &str = "pod-template-hash";
+const POD_TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 const HISTORY_ANNOTATION: &str = "deployment.kubernetes.io/revision-history";
 pub(super) const DESIRED_REPLICAS_ANNOTATION: &str = "deployment.kubernetes.io/desired-replicas";
@@ -39,7 +39,7 @@ pub(super) fn set_annotation(object: &mut Value, key: &str, value: impl ToString
     object["metadata"]["annotations"][key] = value.to_string().into();
 }
 
-pub(super) fn revision(set: &Value) -> i64 {
+pub(super) fn replica_set_revision(set: &Value) -> i64 {
     integer_annotation(set, REVISION_ANNOTATION).unwrap_or(0)
 }
 
@@ -49,38 +49,45 @@ pub(super) fn has_same_template(set: &Value, deployment: &Value) -> bool {
 
 fn template_with_hash(owner: &Value, hash: &str) -> Value {
     let mut template = owner["spec"]["template"].clone();
-    template["metadata"]["labels"][HASH_LABEL] = hash.into();
+    template["metadata"]["labels"][POD_TEMPLATE_HASH_LABEL] = hash.into();
     template
 }
 
 impl DeploymentSync<'_, '_> {
     /// Brings the ReplicaSet of the current pod template up to date, if it exists. The ReplicaSet gets the highest
     /// revision number, and the Deployment's annotations and `minReadySeconds`.
-    pub(super) fn sync_revision(&mut self) -> ApiResult {
+    pub(super) fn sync_new_replica_set(&mut self) -> ApiResult {
         let Some(new) = self.new else { return Ok(()) };
         let mut set = (*self.sets[new]).clone();
-        self.copy_settings_to(&mut set);
+        self.copy_settings_to_replica_set(&mut set);
         if set != *self.sets[new] {
             self.sets[new] = self.cluster.update(&REPLICA_SETS, set)?;
         }
-        set_annotation(&mut self.deployment, REVISION_ANNOTATION, revision(&self.sets[new]));
+        set_annotation(
+            &mut self.deployment,
+            REVISION_ANNOTATION,
+            replica_set_revision(&self.sets[new]),
+        );
         if self.deployment.condition("Progressing").is_none() {
             let message = format!("Found new replica set {:?}", self.sets[new].name());
-            self.set_progress(ProgressingReason::FoundNewReplicaSet, &message);
+            self.set_progressing_condition(ProgressingReason::FoundNewReplicaSet, &message);
         }
         Ok(())
     }
 
-    fn copy_settings_to(&self, set: &mut Value) {
+    fn copy_settings_to_replica_set(&self, set: &mut Value) {
         let annotations = self.deployment["metadata"]["annotations"].as_object();
         for (key, value) in annotations.into_iter().flatten() {
             if !UNCOPIED_ANNOTATIONS.contains(&key.as_str()) {
                 set["metadata"]["annotations"][key] = value.clone();
             }
         }
-        let newest_old =
-            self.old_replica_set_indexes().into_iter().map(|old| revision(&self.sets[old])).max();
-        let (current, next) = (revision(set), newest_old.unwrap_or(0) + 1);
+        let newest_old = self
+            .old_replica_set_indexes()
+            .into_iter()
+            .map(|old| replica_set_revision(&self.sets[old]))
+            .max();
+        let (current, next) = (replica_set_revision(set), newest_old.unwrap_or(0) + 1);
         if current < next {
             if current > 0 {
                 let earlier = set.annotation(HISTORY_ANNOTATION).map(|it| format!("{it},"));
@@ -109,16 +116,16 @@ impl DeploymentSync<'_, '_> {
         }
         let name = set.name().to_owned();
         let set = self.cluster.create(&REPLICA_SETS, set).inspect_err(|error| {
-            if !is_namespace_terminating(error) {
+            if !is_namespace_terminating_error(error) {
                 let message = format!("Failed to create new replica set {name:?}: {error}");
-                self.set_progress(ProgressingReason::ReplicaSetCreateError, &message);
+                self.set_progressing_condition(ProgressingReason::ReplicaSetCreateError, &message);
                 self.cluster.record_warning(&self.deployment, "ReplicaSetCreateError", &message);
             }
         })?;
         self.record_scaling_event(&name, 0, size);
-        set_annotation(&mut self.deployment, REVISION_ANNOTATION, revision(&set));
+        set_annotation(&mut self.deployment, REVISION_ANNOTATION, replica_set_revision(&set));
         let message = format!("Created new replica set {name:?}");
-        self.set_progress(ProgressingReason::NewReplicaSetCreated, &message);
+        self.set_progressing_condition(ProgressingReason::NewReplicaSetCreated, &message);
         self.sets.push(set);
         Ok(*self.new.insert(self.sets.len() - 1))
     }
@@ -129,7 +136,7 @@ impl DeploymentSync<'_, '_> {
         let hash = template_hash(&deployment["spec"]["template"], collisions);
         let template = template_with_hash(deployment, &hash);
         let mut selector = deployment["spec"]["selector"].clone();
-        selector["matchLabels"][HASH_LABEL] = hash.as_str().into();
+        selector["matchLabels"][POD_TEMPLATE_HASH_LABEL] = hash.as_str().into();
         let prefix: String =
             deployment.name().chars().take(MAX_NAME_LENGTH - 1 - hash.len()).collect();
         let mut set = json!({
@@ -140,7 +147,7 @@ impl DeploymentSync<'_, '_> {
             },
             "spec": {"selector": selector, "template": template},
         });
-        self.copy_settings_to(&mut set);
+        self.copy_settings_to_replica_set(&mut set);
         self.set_replicas_and_annotations(&mut set, size);
         set
     }
@@ -150,12 +157,15 @@ impl DeploymentSync<'_, '_> {
         let limit = integer_at(&self.deployment, "/spec/revisionHistoryLimit");
         let mut old = self.old_replica_set_indexes();
         old.retain(|index| !self.sets[*index].is_terminating());
-        old.sort_by_key(|index| revision(&self.sets[*index]));
+        old.sort_by_key(|index| replica_set_revision(&self.sets[*index]));
         old.truncate(old.len().saturating_sub(usize::try_from(limit).unwrap_or(usize::MAX)));
         for index in old {
             let set = &self.sets[index];
             let is_observed = integer_at(set, "/status/observedGeneration") >= set.generation();
-            if is_observed && self.size(index) == 0 && integer_at(set, "/status/replicas") == 0 {
+            if is_observed
+                && self.replica_set_size(index) == 0
+                && integer_at(set, "/status/replicas") == 0
+            {
                 self.cluster.delete(&REPLICA_SETS, set)?;
             }
         }

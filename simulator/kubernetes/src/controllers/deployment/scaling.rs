@@ -18,7 +18,7 @@ use crate::{
 
 impl DeploymentSync<'_, '_> {
     /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
-    pub(super) fn is_scaling(&self) -> bool {
+    pub(super) fn has_replica_count_changed(&self) -> bool {
         let mut desired = self
             .non_empty_replica_set_indexes()
             .into_iter()
@@ -27,7 +27,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     fn non_empty_replica_set_indexes(&self) -> Vec<usize> {
-        (0..self.sets.len()).filter(|index| self.size(*index) > 0).collect()
+        (0..self.sets.len()).filter(|index| self.replica_set_size(*index) > 0).collect()
     }
 
     /// Returns the `desired-replicas` annotation of the ReplicaSet at `index`. It records what the Deployment's
@@ -38,20 +38,21 @@ impl DeploymentSync<'_, '_> {
 
     /// Resizes the existing ReplicaSets to match the Deployment's `spec.replicas`. Used instead of a rollout step when
     /// the Deployment is paused or its `spec.replicas` has changed.
-    pub(super) fn scale(&mut self) -> ApiResult {
+    pub(super) fn scale_replica_sets(&mut self) -> ApiResult {
         let (active, replicas) = (self.non_empty_replica_set_indexes(), self.spec.replicas);
         if active.len() <= 1 {
             let only = active.first().copied().or(self.new).or(self.sets.len().checked_sub(1));
-            return only.map_or(Ok(()), |only| self.resize(only, replicas));
+            return only.map_or(Ok(()), |only| self.resize_replica_set(only, replicas));
         }
         let is_saturated = self.new.is_some_and(|new| {
             self.replicas_at_last_resize(new) == Some(replicas)
-                && (self.size(new), self.available_pods(new)) == (replicas, replicas)
+                && (self.replica_set_size(new), self.available_pod_count(new))
+                    == (replicas, replicas)
         });
         if is_saturated {
             let new = self.new;
             let mut old = active.into_iter().filter(|index| Some(*index) != new);
-            old.try_for_each(|old| self.resize(old, 0))
+            old.try_for_each(|old| self.resize_replica_set(old, 0))
         } else if self.spec.rolling {
             self.scale_proportionally(active)
         } else {
@@ -66,20 +67,23 @@ impl DeploymentSync<'_, '_> {
         if change > 0 {
             active.reverse();
         }
-        active.sort_by_key(|index| Reverse(self.size(*index)));
+        active.sort_by_key(|index| Reverse(self.replica_set_size(*index)));
         let (mut sizes, mut left) = (Vec::new(), change);
         for &index in &active {
-            let share = self.proportional_size(index, allowed) - self.size(index);
+            let share = self.proportional_size(index, allowed) - self.replica_set_size(index);
             let share = match left {
                 0 => 0,
                 _ if change > 0 => share.min(left),
                 _ => share.max(left),
             };
-            sizes.push(self.size(index) + share);
+            sizes.push(self.replica_set_size(index) + share);
             left -= share;
         }
         sizes[0] = (sizes[0] + left).max(0);
-        active.into_iter().zip(sizes).try_for_each(|(index, size)| self.resize(index, size))
+        active
+            .into_iter()
+            .zip(sizes)
+            .try_for_each(|(index, size)| self.resize_replica_set(index, size))
     }
 
     /// Returns the new replica count of the ReplicaSet at `index` that keeps its share of the Deployment's pods. For
@@ -88,15 +92,16 @@ impl DeploymentSync<'_, '_> {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);
         match before.unwrap_or_else(|| integer_at(&self.deployment, "/status/replicas")) {
-            0 => self.size(index),
+            0 => self.replica_set_size(index),
             before => {
-                (self.size(index).saturating_mul(new_total).saturating_add(before / 2)) / before
+                (self.replica_set_size(index).saturating_mul(new_total).saturating_add(before / 2))
+                    / before
             }
         }
     }
 
-    pub(super) fn resize(&mut self, index: usize, size: i64) -> ApiResult {
-        let (before, mut set) = (self.size(index), (*self.sets[index]).clone());
+    pub(super) fn resize_replica_set(&mut self, index: usize, size: i64) -> ApiResult {
+        let (before, mut set) = (self.replica_set_size(index), (*self.sets[index]).clone());
         self.set_replicas_and_annotations(&mut set, size);
         if set != *self.sets[index] {
             let set = self.cluster.update(&REPLICA_SETS, set)?;

@@ -27,7 +27,7 @@ pub(super) enum ProgressingReason {
 }
 
 impl ProgressingReason {
-    fn status(self) -> &'static str {
+    fn condition_status(self) -> &'static str {
         match self {
             Self::ReplicaSetCreateError | Self::ProgressDeadlineExceeded => "False",
             Self::DeploymentPaused | Self::DeploymentResumed => "Unknown",
@@ -38,7 +38,7 @@ impl ProgressingReason {
 
 impl DeploymentSync<'_, '_> {
     /// Updates the replica counts and the `Available` condition.
-    pub(super) fn update_counts(&mut self) {
+    pub(super) fn update_counts_and_availability(&mut self) {
         let available = self.sum_over_replica_sets("/status/availableReplicas");
         let updated = self.new.map_or(0, |new| integer_at(&self.sets[new], "/status/replicas"));
         let counts = [
@@ -62,22 +62,27 @@ impl DeploymentSync<'_, '_> {
                 "Deployment does not have minimum availability.",
             )
         };
-        self.set_condition("Available", status, reason, message);
+        self.set_condition_if_changed("Available", status, reason, message);
     }
 
     /// Updates the replica counts and conditions in the Deployment's status. If a rollout is in progress, schedules a
     /// reconcile for just after its progress deadline.
     pub(super) fn update_rollout_status(&mut self) -> Requeue {
         let before = self.deployment["status"].clone();
-        self.update_counts();
-        self.update_progress(&before);
+        self.update_counts_and_availability();
+        self.update_progressing_condition(&before);
         let newest_first = self.new.into_iter().chain(self.old_replica_set_indexes());
         let mut failures =
             newest_first.filter_map(|it| self.sets[it].condition(REPLICA_FAILURE_CONDITION));
         match failures.next().cloned() {
             Some(it) => {
                 let (status, reason) = (it.text("/status"), it.text("/reason"));
-                self.set_condition(REPLICA_FAILURE_CONDITION, status, reason, it.text("/message"));
+                self.set_condition_if_changed(
+                    REPLICA_FAILURE_CONDITION,
+                    status,
+                    reason,
+                    it.text("/message"),
+                );
             }
             None => replace_condition(&mut self.deployment, REPLICA_FAILURE_CONDITION, None),
         }
@@ -85,13 +90,13 @@ impl DeploymentSync<'_, '_> {
         deadline.map_or(Requeue::No, |at| Requeue::At(at + SignedDuration::from_secs(1)))
     }
 
-    fn update_progress(&mut self, previous_status: &Value) {
+    fn update_progressing_condition(&mut self, previous_status: &Value) {
         if self.spec.progress_deadline.is_none() {
             return replace_condition(&mut self.deployment, PROGRESSING_CONDITION, None);
         }
         let status = &self.deployment["status"];
         // After a complete rollout, pods that fail or are added do not start the deadline again.
-        if old_replicas(status) == 0
+        if old_replica_count(status) == 0
             && self.has_progress_reason(ProgressingReason::NewReplicaSetAvailable)
         {
             return;
@@ -100,9 +105,9 @@ impl DeploymentSync<'_, '_> {
             Some(new) => format!("ReplicaSet {:?}", self.sets[new].name()),
             None => format!("Deployment {:?}", self.deployment.name()),
         };
-        if self.is_complete() {
+        if self.is_rollout_complete() {
             let message = format!("{subject} has successfully progressed.");
-            self.set_progress(ProgressingReason::NewReplicaSetAvailable, &message);
+            self.set_progressing_condition(ProgressingReason::NewReplicaSetAvailable, &message);
         } else if has_progressed(previous_status, status) {
             let message = format!("{subject} is progressing.");
             self.write_condition(
@@ -113,7 +118,7 @@ impl DeploymentSync<'_, '_> {
             );
         } else if self.progress_deadline().is_some_and(|at| at < self.cluster.now()) {
             let message = format!("{subject} has timed out progressing.");
-            self.set_progress(ProgressingReason::ProgressDeadlineExceeded, &message);
+            self.set_progressing_condition(ProgressingReason::ProgressDeadlineExceeded, &message);
         }
     }
 
@@ -133,7 +138,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Whether the rollout is complete: the status shows all replicas as updated and available, and no old pods.
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn is_rollout_complete(&self) -> bool {
         let status = &self.deployment["status"];
         let counts = ["/replicas", "/updatedReplicas", "/availableReplicas"];
         counts.into_iter().all(|count| integer_at(status, count) == self.spec.replicas)
@@ -147,9 +152,15 @@ impl DeploymentSync<'_, '_> {
             return;
         }
         if self.spec.paused {
-            self.set_progress(ProgressingReason::DeploymentPaused, "Deployment is paused");
+            self.set_progressing_condition(
+                ProgressingReason::DeploymentPaused,
+                "Deployment is paused",
+            );
         } else if self.has_progress_reason(ProgressingReason::DeploymentPaused) {
-            self.set_progress(ProgressingReason::DeploymentResumed, "Deployment is resumed");
+            self.set_progressing_condition(
+                ProgressingReason::DeploymentResumed,
+                "Deployment is resumed",
+            );
         }
     }
 
@@ -159,11 +170,11 @@ impl DeploymentSync<'_, '_> {
             .is_some_and(|it| it["reason"] == reason_text(reason))
     }
 
-    pub(super) fn set_progress(&mut self, reason: ProgressingReason, message: &str) {
+    pub(super) fn set_progressing_condition(&mut self, reason: ProgressingReason, message: &str) {
         if self.spec.progress_deadline.is_some() {
-            self.set_condition(
+            self.set_condition_if_changed(
                 PROGRESSING_CONDITION,
-                reason.status(),
+                reason.condition_status(),
                 &reason_text(reason),
                 message,
             );
@@ -171,7 +182,7 @@ impl DeploymentSync<'_, '_> {
     }
 
     /// Writes a condition, unless it already has this status and reason.
-    fn set_condition(&mut self, kind: &str, status: &str, reason: &str, message: &str) {
+    fn set_condition_if_changed(&mut self, kind: &str, status: &str, reason: &str, message: &str) {
         let current = self.deployment.condition(kind);
         if !current.is_some_and(|it| it["status"] == status && it["reason"] == reason) {
             self.write_condition(kind, status, reason, message);
@@ -194,12 +205,12 @@ fn reason_text(reason: ProgressingReason) -> String {
     format!("{reason:?}")
 }
 
-fn old_replicas(status: &Value) -> i64 {
+fn old_replica_count(status: &Value) -> i64 {
     integer_at(status, "/replicas") - integer_at(status, "/updatedReplicas")
 }
 
 fn has_progressed(before: &Value, after: &Value) -> bool {
     let counts = ["/updatedReplicas", "/readyReplicas", "/availableReplicas"];
-    old_replicas(after) < old_replicas(before)
+    old_replica_count(after) < old_replica_count(before)
         || counts.into_iter().any(|count| integer_at(after, count) > integer_at(before, count))
 }

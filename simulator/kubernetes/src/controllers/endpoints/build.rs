@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::controllers::{object::Meta, pods};
 
 /// Returns the `endpoints` of an EndpointSlice: every unfinished pod that has an IP, ready or not.
-pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
+pub(super) fn build_slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value> {
     let publish_all = service["spec"]["publishNotReadyAddresses"] == true;
     let endpoints = pods.iter().filter(|pod| !pods::is_finished(pod)).filter_map(|pod| {
         let (serving, terminating) = (pods::is_ready(pod), pod.is_terminating());
@@ -18,7 +18,7 @@ pub(super) fn slice_endpoints(service: &Value, pods: &[Arc<Value>]) -> Vec<Value
             "addresses": [pods::ip(pod)?],
             "conditions": {"ready": ready, "serving": serving, "terminating": terminating},
         });
-        Some(with_pod_fields(endpoint, service, pod))
+        Some(endpoint_with_pod_identity(endpoint, service, pod))
     });
     endpoints.collect()
 }
@@ -43,7 +43,7 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
         if pod.is_terminating() && !publish_all {
             continue;
         }
-        let address = with_pod_fields(json!({"ip": ip}), service, pod);
+        let address = endpoint_with_pod_identity(json!({"ip": ip}), service, pod);
         let list = if publish_all || pods::is_ready(pod) { &mut ready } else { &mut unready };
         list.insert(ip.to_owned(), address);
     }
@@ -72,7 +72,7 @@ pub(super) fn endpoint_subsets(service: &Value, pods: &[Arc<Value>]) -> Vec<Valu
 
 /// Returns `endpoint` with the fields that identify its pod: `targetRef`, `nodeName` and `hostname`. The `hostname` is
 /// set only if the pod's `spec.subdomain` equals the Service's name.
-fn with_pod_fields(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
+fn endpoint_with_pod_identity(mut endpoint: Value, service: &Value, pod: &Value) -> Value {
     endpoint["targetRef"] =
         json!({"kind": "Pod", "namespace": pod.namespace(), "name": pod.name(), "uid": pod.uid()});
     if let Some(node) = pods::node_name(pod) {
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn slice_lists_all_addresses_with_their_readiness() {
         let pods = [pod("a", "10.0.0.1", true), pod("b", "10.0.0.2", false), pod("c", "", true)];
-        let listed = slice_endpoints(&service("peers", false), &pods);
+        let listed = build_slice_endpoints(&service("peers", false), &pods);
         assert_eq!(listed.len(), 2);
         assert_eq!(listed[0]["conditions"]["ready"], true);
         assert_eq!(listed[1]["conditions"]["ready"], false);
@@ -149,18 +149,19 @@ mod tests {
 
     #[test]
     fn pods_have_a_host_name_only_in_the_service_they_name() {
-        let listed = slice_endpoints(&service("client", false), &[pod("a", "10.0.0.1", true)]);
+        let listed =
+            build_slice_endpoints(&service("client", false), &[pod("a", "10.0.0.1", true)]);
         assert!(listed[0]["hostname"].is_null());
     }
 
     #[test]
     fn publish_not_ready_addresses_marks_all_pods_ready() {
         let pods = [pod("a", "10.0.0.1", false), terminating(&pod("b", "10.0.0.2", true))];
-        let listed = slice_endpoints(&service("peers", true), &pods);
+        let listed = build_slice_endpoints(&service("peers", true), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == true));
         let subsets = endpoint_subsets(&service("peers", true), &pods);
         assert_eq!(subsets[0]["addresses"][1]["ip"], "10.0.0.2");
-        let listed = slice_endpoints(&service("peers", false), &pods);
+        let listed = build_slice_endpoints(&service("peers", false), &pods);
         assert!(listed.iter().all(|endpoint| endpoint["conditions"]["ready"] == false));
         assert_eq!(listed[1]["conditions"]["serving"], true);
     }

@@ -78,7 +78,7 @@ fn has_selector(service: &Value) -> bool {
 
 fn service_selects_pod(service: &Value, pod: &Value) -> bool {
     has_selector(service)
-        && selector::matches_all(&service["spec"]["selector"], &pod["metadata"]["labels"])
+        && selector::has_all_labels(&service["spec"]["selector"], &pod["metadata"]["labels"])
 }
 
 /// Whether a pod change affects endpoints: creation, deletion, readiness, IP, phase or labels.
@@ -119,7 +119,7 @@ fn sync_endpoint_slice(
 ) -> ApiResult {
     let mut labels = endpoint_labels(service, SLICE_MANAGED_BY_LABEL);
     labels[SERVICE_NAME_LABEL] = service.name().into();
-    let endpoints = build::slice_endpoints(service, pods);
+    let endpoints = build::build_slice_endpoints(service, pods);
     let ports = build::slice_ports(service, pods);
     let mut existing = cluster.list(&ENDPOINT_SLICES, Some(service.namespace()));
     existing.retain(|slice| {

@@ -21,7 +21,7 @@ pub(super) struct FailureBackoff {
 
 impl FailureBackoff {
     /// Updates the count of consecutive failures from `ended`, a list of (finished pod, whether it succeeded).
-    pub(super) fn record(&mut self, ended: &[(&Value, bool)]) {
+    pub(super) fn record_pod_outcomes(&mut self, ended: &[(&Value, bool)]) {
         let mut ends: Vec<_> = ended.iter().map(|(pod, ok)| (finish_time(pod), *ok)).collect();
         ends.sort();
         for (at, succeeded) in ends {
@@ -31,7 +31,7 @@ impl FailureBackoff {
     }
 
     /// Returns the time before which no pod may be created.
-    pub(super) fn next_creation_time(&self) -> Option<Timestamp> {
+    pub(super) fn earliest_pod_creation_time(&self) -> Option<Timestamp> {
         let doublings = self.failures.checked_sub(1)?.min(10);
         self.last_failure?.checked_add((INITIAL_DELAY * (1 << doublings)).min(MAX_DELAY)).ok()
     }

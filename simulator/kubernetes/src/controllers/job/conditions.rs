@@ -89,7 +89,7 @@ impl JobSync<'_, '_> {
         }
     }
 
-    pub(super) fn record_final_event(&mut self) {
+    pub(super) fn record_event_if_finished(&mut self) {
         match final_condition(&self.job) {
             Some(it) if it["type"] == "Complete" => {
                 self.cluster.record_event(&self.job, "Completed", "Job completed");

@@ -66,9 +66,9 @@ impl Controller for JobController {
         let Some(stored) = stored else { return Ok(Requeue::No) };
         let all = cluster.list(&PODS, Some(&key.namespace));
         let track = |pod: &mut Value| add_finalizer(pod, TRACKING_FINALIZER);
-        let pods = workload::claim_dependents(cluster, &stored, &PODS, all, track)?;
+        let pods = workload::adopt_and_release_dependents(cluster, &stored, &PODS, all, track)?;
         let backoff = self.backoffs.entry(stored.uid().to_owned()).or_default();
-        JobSync { cluster, job: (*stored).clone(), stored, pods, backoff }.run()
+        JobSync { cluster, job: (*stored).clone(), stored, pods, backoff }.reconcile_job()
     }
 }
 
@@ -87,7 +87,7 @@ struct JobSync<'a, 'c> {
 }
 
 impl JobSync<'_, '_> {
-    fn run(&mut self) -> ApiResult<Requeue> {
+    fn reconcile_job(&mut self) -> ApiResult<Requeue> {
         // Resuming a Job starts its `activeDeadlineSeconds` again.
         let is_idle =
             self.job["status"]["startTime"].is_null() || self.job.condition_is_true("Suspended");
@@ -98,7 +98,7 @@ impl JobSync<'_, '_> {
         {
             self.job["status"]["startTime"] = timestamp_to_json(self.cluster.now());
         }
-        self.count_ended_pods()?;
+        self.add_ended_pods_to_status()?;
         self.decide_outcome();
         let mut again = Ok(Requeue::No);
         if self.is_outcome_decided() {
@@ -107,20 +107,20 @@ impl JobSync<'_, '_> {
             }
         } else if !self.job.is_terminating() {
             self.update_suspended_condition();
-            again = self.manage_pods();
+            again = self.create_or_delete_pods();
         }
         self.reload_pods();
-        self.count_ended_pods()?;
+        self.add_ended_pods_to_status()?;
         self.finish_if_pods_ended();
         self.write_status()?;
-        self.record_final_event();
+        self.record_event_if_finished();
         let deadline = self.active_deadline().filter(|_| !self.is_outcome_decided());
         Ok(again?.earliest(deadline.map_or(Requeue::No, Requeue::At)))
     }
 
     /// Creates or deletes pods to reach the Job's desired number of active pods. During the backoff after a pod
     /// failure, postpones pod creation and returns the time at which to try again.
-    fn manage_pods(&mut self) -> ApiResult<Requeue> {
+    fn create_or_delete_pods(&mut self) -> ApiResult<Requeue> {
         let mut active = self.active_pods();
         let count = count_matching(&active, |_| true);
         let desired = self.desired_active_pod_count(count);
@@ -134,10 +134,12 @@ impl JobSync<'_, '_> {
             return Ok(Requeue::No);
         }
         let awaited =
-            if self.replaces_terminating_pods() { 0 } else { self.count_terminating_pods() };
+            if self.can_replace_terminating_pods() { 0 } else { self.count_terminating_pods() };
         let missing = desired - count - awaited;
-        if let Some(end) =
-            self.backoff.next_creation_time().filter(|end| missing > 0 && *end > self.cluster.now())
+        if let Some(end) = self
+            .backoff
+            .earliest_pod_creation_time()
+            .filter(|end| missing > 0 && *end > self.cluster.now())
         {
             return Ok(Requeue::At(end));
         }
@@ -176,7 +178,7 @@ impl JobSync<'_, '_> {
         self.job["spec"]["suspend"] == true
     }
 
-    fn replaces_terminating_pods(&self) -> bool {
+    fn can_replace_terminating_pods(&self) -> bool {
         self.job["spec"]["podReplacementPolicy"] != "Failed"
     }
 

@@ -25,15 +25,15 @@ const FAILED_FIELD: &str = "failed";
 
 impl JobSync<'_, '_> {
     /// Adds the pods that have ended to `status.succeeded` and `status.failed`, and removes their finalizers.
-    pub(super) fn count_ended_pods(&mut self) -> ApiResult {
+    pub(super) fn add_ended_pods_to_status(&mut self) -> ApiResult {
         let mut released = self.pods.clone();
         released.retain(|pod| {
             pod.has_finalizer(TRACKING_FINALIZER)
-                && (self.status_counter_for_pod(pod).is_some() || self.job.is_terminating())
+                && (self.counter_field_for_pod(pod).is_some() || self.job.is_terminating())
         });
         let mut newly_ended = Vec::new();
         for pod in &released {
-            let Some(counter) = self.status_counter_for_pod(pod) else { continue };
+            let Some(counter) = self.counter_field_for_pod(pod) else { continue };
             let uids = &mut self.job["status"][UNCOUNTED_PODS_FIELD][counter];
             let mut list = uids.as_array().cloned().unwrap_or_default();
             if !list.iter().any(|uid| uid == pod.uid()) {
@@ -44,7 +44,7 @@ impl JobSync<'_, '_> {
         }
         if !newly_ended.is_empty() {
             self.write_status()?;
-            self.backoff.record(&newly_ended);
+            self.backoff.record_pod_outcomes(&newly_ended);
         }
         for pod in &released {
             remove_tracking_finalizer(self.cluster, pod)?;
@@ -63,8 +63,8 @@ impl JobSync<'_, '_> {
 
     /// Returns the name of the Job status field that counts `pod`: `succeeded` or `failed`. Returns `None` if the pod
     /// does not count as ended yet.
-    fn status_counter_for_pod(&self, pod: &Value) -> Option<&'static str> {
-        let is_given_up = self.replaces_terminating_pods() || self.is_outcome_decided();
+    fn counter_field_for_pod(&self, pod: &Value) -> Option<&'static str> {
+        let is_given_up = self.can_replace_terminating_pods() || self.is_outcome_decided();
         match pods::phase(pod) {
             "Succeeded" => Some(SUCCEEDED_FIELD),
             "Failed" => Some(FAILED_FIELD),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::controllers::{
     object::Meta,
-    selector::{matches_all, matches_expression, selects},
+    selector::{has_all_labels, matches_expression, selects},
 };
 
 pub(super) struct PodWithNode {
@@ -20,7 +20,7 @@ pub(super) fn matches_node_affinity(pod: &Value, node: &Value) -> bool {
     let labels = &node["metadata"]["labels"];
     let required =
         &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
-    matches_all(&pod["spec"]["nodeSelector"], labels)
+    has_all_labels(&pod["spec"]["nodeSelector"], labels)
         && (required.is_null() || matches_any_term(required, node))
 }
 

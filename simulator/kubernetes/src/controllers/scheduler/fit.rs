@@ -63,7 +63,7 @@ impl<'a> ScheduledPods<'a> {
         Self { placed, by_node, conflicts: affinity::anti_affinity_conflicts(pod, placed) }
     }
 
-    pub(super) fn on_node(&self, node: &Value) -> &[&'a PodWithNode] {
+    pub(super) fn pods_on_node(&self, node: &Value) -> &[&'a PodWithNode] {
         self.by_node.get(node.name()).map_or(&[], Vec::as_slice)
     }
 }
@@ -129,7 +129,7 @@ pub(super) fn run_filters(
     if !affinity::matches_node_affinity(pod, node) {
         return Some(FilterFailure::NodeAffinity);
     }
-    if let Some(failure) = check_resources(pod, node, scheduled.on_node(node)) {
+    if let Some(failure) = check_resources(pod, node, scheduled.pods_on_node(node)) {
         return Some(failure);
     }
     if !can_reach_volumes(cluster, node, claims) {

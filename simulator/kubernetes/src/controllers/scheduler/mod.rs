@@ -105,12 +105,12 @@ fn unscheduled_pods(api: &ApiServer) -> Vec<ObjectKey> {
     all.iter().filter(waits).map(|pod| ObjectKey::from_object(pod)).collect()
 }
 
-struct NodeChoice {
+struct SchedulingDecision {
     node: String,
     unbound: Vec<Arc<Value>>,
 }
 
-fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, String> {
+fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<SchedulingDecision, String> {
     let nodes = cluster.list(&NODES, None);
     let total = nodes.len();
     let refused = |why: &str| {
@@ -122,7 +122,7 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
         return Err("no nodes available to schedule pods".to_owned());
     }
     let claims = fit::lookup_claims(cluster, pod).map_err(|why| refused(&why))?;
-    let placed = placed_pods(cluster, &nodes, pod);
+    let placed = pods_occupying_nodes(cluster, &nodes, pod);
     let near = ScheduledPods::new(pod, &placed);
     let mut failures: BTreeMap<FilterFailure, usize> = BTreeMap::new();
     let mut best: Option<(i64, usize, usize, &str)> = None;
@@ -131,7 +131,7 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
             *failures.entry(failure).or_insert(0) += 1;
             continue;
         }
-        let here = near.on_node(node);
+        let here = near.pods_on_node(node);
         let owner = pod.controller_uid();
         let is_sibling =
             |near: &&&PodWithNode| owner.is_some() && near.pod.controller_uid() == owner;
@@ -148,12 +148,12 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<NodeChoice, St
         reasons.sort();
         return Err(refused(&reasons.join(", ")));
     };
-    Ok(NodeChoice { node: node.to_owned(), unbound: claims.unbound })
+    Ok(SchedulingDecision { node: node.to_owned(), unbound: claims.unbound })
 }
 
 /// Returns the pods that occupy a node, each with its node. Skips finished pods and the pod `except`. A pod that is
 /// still waiting for its volumes occupies the node that was selected for its PVCs.
-fn placed_pods(
+fn pods_occupying_nodes(
     cluster: &ControllerClient,
     nodes: &[Arc<Value>],
     except: &Value,
@@ -184,7 +184,7 @@ fn node_selected_for_pvcs(cluster: &ControllerClient, pod: &Value) -> Option<Str
 fn bind_pod_or_select_pvc_node(
     cluster: &mut ControllerClient,
     pod: &Value,
-    choice: &NodeChoice,
+    choice: &SchedulingDecision,
 ) -> ApiResult<Requeue> {
     if choice.unbound.is_empty() {
         bind_pod(cluster, pod, &choice.node)?;

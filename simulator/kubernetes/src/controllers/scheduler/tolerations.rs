@@ -25,7 +25,7 @@ pub enum TolerationPeriod {
 
 /// Returns how long the pod tolerates a taint with effect `NoExecute`.
 #[must_use]
-pub fn no_execute_toleration(pod: &Value, taint: &Value) -> TolerationPeriod {
+pub fn no_execute_toleration_period(pod: &Value, taint: &Value) -> TolerationPeriod {
     use TolerationPeriod::{Forever, Never, Seconds};
     let tolerations = pod.items("/spec/tolerations").iter();
     let matching: Vec<&Value> = tolerations.filter(|it| tolerates(it, taint)).collect();
@@ -70,14 +70,17 @@ mod tests {
     #[test]
     fn unreachable_node_is_tolerated_for_300_seconds_by_default() {
         let taint = json!({"key": NODE_FAILURE_TAINTS[0], "effect": "NoExecute"});
-        assert_eq!(no_execute_toleration(&pod(json!([])), &taint), TolerationPeriod::Seconds(300));
+        assert_eq!(
+            no_execute_toleration_period(&pod(json!([])), &taint),
+            TolerationPeriod::Seconds(300)
+        );
         let short =
             json!([{"key": NODE_FAILURE_TAINTS[0], "operator": "Exists", "tolerationSeconds": 5}]);
-        assert_eq!(no_execute_toleration(&pod(short), &taint), TolerationPeriod::Seconds(5));
+        assert_eq!(no_execute_toleration_period(&pod(short), &taint), TolerationPeriod::Seconds(5));
         let tolerates_all = pod(json!([{"operator": "Exists"}]));
-        assert_eq!(no_execute_toleration(&tolerates_all, &taint), TolerationPeriod::Forever);
+        assert_eq!(no_execute_toleration_period(&tolerates_all, &taint), TolerationPeriod::Forever);
         let other = json!({"key": "gpu", "effect": "NoExecute"});
-        assert_eq!(no_execute_toleration(&pod(json!([])), &other), TolerationPeriod::Never);
+        assert_eq!(no_execute_toleration_period(&pod(json!([])), &other), TolerationPeriod::Never);
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub(super) fn updated_pvc_owner_references(
     let owners = claim.owners();
     let owned_by = |uid: &str| !uid.is_empty() && owners.iter().any(|owner| owner.uid == uid);
     let (by_set, by_pod) = (owned_by(set.uid()), owned_by(pod_uid));
-    let is_other = |owner: &Owner| !is_owner_this_set_or_pod(owner, set, pod_name);
+    let is_other = |owner: &Owner| !refers_to_set_or_pod(owner, set, pod_name);
     let may_delete = retention.delete_with_set || retention.delete_when_scaled;
     let has_other_controller = may_delete && owners.iter().any(|it| it.controller && is_other(it));
     let want_pod = !has_other_controller && retention.delete_when_scaled && !in_ordinal_range;
@@ -76,7 +76,7 @@ pub(super) fn updated_pvc_owner_references(
 const STATEFUL_SET_KIND: (&str, &str) = ("apps/v1", "StatefulSet");
 const POD_KIND: (&str, &str) = ("v1", "Pod");
 
-fn is_owner_this_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
+fn refers_to_set_or_pod(owner: &Owner, set: &Value, pod_name: &str) -> bool {
     owner_refers_to(owner, STATEFUL_SET_KIND, set.name())
         || owner_refers_to(owner, POD_KIND, pod_name)
 }

@@ -121,12 +121,12 @@ pub(super) fn plan_stateful_set_actions(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(spec, pods, stale_pvc_ordinals, now, &mut steps) == NextPodDecision::Wait {
+    if plan_replicas(spec, pods, stale_pvc_ordinals, now, &mut steps) == ContinueOrWait::Wait {
         return steps;
     }
     let condemned = pods.condemned.iter();
     steps.extend(condemned.map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)));
-    if plan_scale_down(spec, pods, now, &mut steps) == NextPodDecision::Wait {
+    if plan_scale_down(spec, pods, now, &mut steps) == ContinueOrWait::Wait {
         return steps;
     }
     if spec.rolling {
@@ -137,7 +137,7 @@ pub(super) fn plan_stateful_set_actions(
 
 /// Whether planning may continue with the next pod. An `OrderedReady` StatefulSet handles one pod at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum NextPodDecision {
+enum ContinueOrWait {
     Go,
     Wait,
 }
@@ -148,21 +148,21 @@ fn plan_replicas(
     stale_pvc_ordinals: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> NextPodDecision {
+) -> ContinueOrWait {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale_pvc_ordinals.contains(&ordinal) => NextPodDecision::Wait,
+            None if stale_pvc_ordinals.contains(&ordinal) => ContinueOrWait::Wait,
             None => {
                 steps.push(StatefulSetAction::Create(ordinal));
-                NextPodDecision::Wait
+                ContinueOrWait::Wait
             }
             Some(pod) => plan_replica(spec, ordinal, pod, now, steps),
         };
-        if flow == NextPodDecision::Wait && spec.ordered {
-            return NextPodDecision::Wait;
+        if flow == ContinueOrWait::Wait && spec.ordered {
+            return ContinueOrWait::Wait;
         }
     }
-    NextPodDecision::Go
+    ContinueOrWait::Go
 }
 
 fn plan_replica(
@@ -171,21 +171,21 @@ fn plan_replica(
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> NextPodDecision {
+) -> ContinueOrWait {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         }
-        return NextPodDecision::Wait;
+        return ContinueOrWait::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(StatefulSetAction::EnsureClaims(ordinal));
     }
     if spec.ordered && is_unavailable(pod, spec, now) {
-        return NextPodDecision::Wait;
+        return ContinueOrWait::Wait;
     }
     steps.push(StatefulSetAction::Repair(ordinal));
-    NextPodDecision::Go
+    ContinueOrWait::Go
 }
 
 fn plan_scale_down(
@@ -193,12 +193,12 @@ fn plan_scale_down(
     pods: &StatefulSetPods,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> NextPodDecision {
+) -> ContinueOrWait {
     let first_unavailable = first_unavailable_pod_name(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if spec.ordered {
-                return NextPodDecision::Wait;
+                return ContinueOrWait::Wait;
             }
             continue;
         }
@@ -206,14 +206,14 @@ fn plan_scale_down(
             pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if spec.ordered && blocks {
-            return NextPodDecision::Wait;
+            return ContinueOrWait::Wait;
         }
         steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         if spec.ordered {
-            return NextPodDecision::Wait;
+            return ContinueOrWait::Wait;
         }
     }
-    NextPodDecision::Go
+    ContinueOrWait::Go
 }
 
 fn first_unavailable_pod_name<'a>(

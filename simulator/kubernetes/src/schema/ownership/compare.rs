@@ -34,7 +34,7 @@ impl FieldDiff {
     }
 }
 
-pub(super) fn compare(old: &Value, new: &Value, node: &TypeNode) -> FieldDiff {
+pub(super) fn diff_fields(old: &Value, new: &Value, node: &TypeNode) -> FieldDiff {
     let mut comparer = FieldDiffBuilder::default();
     comparer.visit(Some(old), Some(new), node);
     comparer.comparison

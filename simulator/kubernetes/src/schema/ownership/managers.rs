@@ -73,12 +73,15 @@ pub(super) fn requests_managed_fields_reset(object: &Value) -> bool {
 
 /// Sets an object's `managedFields`, or removes the field if there are no managers.
 pub(super) fn write_managed_fields(object: &mut Value, managers: &ManagedFields) {
-    write_entries(object, managers.iter().collect());
+    write_managed_fields_entries(object, managers.iter().collect());
 }
 
 /// Sets an object's `managedFields` to `entries`, which may contain the same `ManagerId` more than once. A write to the
 /// `Scale` subresource can produce such duplicates.
-pub(super) fn write_entries(object: &mut Value, entries: Vec<(&ManagerId, &ManagedFieldsEntry)>) {
+pub(super) fn write_managed_fields_entries(
+    object: &mut Value,
+    entries: Vec<(&ManagerId, &ManagedFieldsEntry)>,
+) {
     let Some(object) = object.as_object_mut() else { return };
     if entries.is_empty() {
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {

@@ -71,7 +71,7 @@ pub fn apply(
     }
     type_check::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
     let empty = zero_object_of_kind(schema, applied);
-    let ignored = ignored_fields(manager, schema);
+    let ignored = fields_ignored_by_write(manager, schema);
     let me = ManagerId::new(manager, ManagerOperation::Apply);
     let mut managers = live.map(managers::read_managed_fields).unwrap_or_default();
     if let (Some(live), true) = (live, managers.is_empty()) {
@@ -89,7 +89,7 @@ pub fn apply(
     let mut result =
         prune::prune_unapplied_fields(&merged, &previous, &me, &managers, &schema.root);
 
-    let comparison = compare::compare(live, &result, &schema.root).excluding_fields(&ignored);
+    let comparison = compare::diff_fields(live, &result, &schema.root).excluding_fields(&ignored);
     update::take_fields_from_other_managers(&mut managers, &me, &comparison, force)
         .map_err(ApplyError::Conflicts)?;
     strip_unownable_fields(&mut managers, &me);
@@ -111,7 +111,7 @@ pub fn track_update(
     manager: &Manager,
     schema: &TypeSchema,
 ) -> Value {
-    let mut managers = managers_for_update(old, new, manager);
+    let mut managers = base_managed_fields_for_update(old, new, manager);
     let mut result = new.clone();
     managers::write_managed_fields(&mut result, &ManagedFields::new());
     if managers.is_empty() && old.is_some() {
@@ -158,7 +158,11 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
 ///
 /// These are normally the entries of the stored object, `old`. A client can replace or clear them by setting
 /// `managedFields` in `new`, except in a write to a subresource.
-fn managers_for_update(old: Option<&Value>, new: &Value, manager: &Manager) -> ManagedFields {
+fn base_managed_fields_for_update(
+    old: Option<&Value>,
+    new: &Value,
+    manager: &Manager,
+) -> ManagedFields {
     let live = || old.map(managers::read_managed_fields).unwrap_or_default();
     if !manager.subresource.is_empty() {
         return live();
@@ -198,7 +202,7 @@ fn zero_object_of_kind(schema: &TypeSchema, type_meta_source: &Value) -> Value {
 ///
 /// If a kind has a `status` subresource, writes to the subresource ignore `spec`, and writes to the main resource
 /// ignore `status`.
-fn ignored_fields(manager: &Manager, schema: &TypeSchema) -> FieldSet {
+fn fields_ignored_by_write(manager: &Manager, schema: &TypeSchema) -> FieldSet {
     match manager.subresource.as_str() {
         "status" => FieldSet::from_paths([&["spec"][..]]),
         "" if schema.status_subresource => FieldSet::from_paths([&["status"][..]]),

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     Manager, apply,
-    compare::compare,
+    compare::diff_fields,
     field_set::FieldSet,
     fields_v1, managers,
     owned_fields::owned_fields,
@@ -157,7 +157,7 @@ proptest! {
     fn applied_fields_are_present_and_owned(first in any_config(), second in any_config()) {
         let live = force_apply(None, &first, "other");
         let live = force_apply(Some(&live), &second, "me");
-        let changes = compare(&second, &live, &test_schema().root);
+        let changes = diff_fields(&second, &live, &test_schema().root);
         prop_assert!(changes.modified.is_empty(), "{:?}", changes.modified);
         prop_assert!(changes.removed.is_empty(), "{:?}", changes.removed);
         prop_assert_eq!(fields_owned_by(&live, "me"), spec_fields(&second));
@@ -190,7 +190,7 @@ proptest! {
     fn conflicts_occur_only_when_an_owned_field_changes(a in any_config(), b in any_config()) {
         let live = force_apply(None, &a, "a");
         let result = apply(Some(&live), &b, &test_manager("b"), false, &test_schema());
-        let disputed = compare(&live, &force_apply(Some(&live), &b, "b"), &test_schema().root).modified;
+        let disputed = diff_fields(&live, &force_apply(Some(&live), &b, "b"), &test_schema().root).modified;
         let owned = fields_owned_by(&live, "a").intersection(&disputed);
         prop_assert_eq!(result.is_ok(), owned.is_empty());
     }
@@ -203,7 +203,7 @@ proptest! {
         let mut changed = new.clone();
         changed["metadata"]["managedFields"] = live["metadata"]["managedFields"].clone();
         let after = track_update(Some(&live), &changed, &test_manager("updater"), &test_schema());
-        let change = compare(&old, &new, &test_schema().root);
+        let change = diff_fields(&old, &new, &test_schema().root);
         prop_assert_eq!(fields_owned_by(&after, "updater"), change.added_or_modified());
         let applier = fields_owned_by(&after, "applier");
         prop_assert!(applier.intersection(&change.added_or_modified().union(&change.removed)).is_empty());

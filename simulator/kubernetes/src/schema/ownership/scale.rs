@@ -35,7 +35,7 @@ impl<'a> ScaleFieldOwnership<'a> {
 
     /// Returns `scale` with its `managedFields` set to the managers that own the parent object's replicas field.
     #[must_use]
-    pub fn copy_to_scale(&self, mut scale: Value) -> Value {
+    pub fn copy_owners_to_scale(&self, mut scale: Value) -> Value {
         let path = ManagedFieldPath::from_fields(self.replicas);
         let owners = self.known.iter().filter(|(_, it)| it.set.contains(&path.0));
         let in_scale = |(identity, entry): (&ManagerId, &ManagedFieldsEntry)| {
@@ -49,7 +49,7 @@ impl<'a> ScaleFieldOwnership<'a> {
     }
 
     /// Updates the owners of `object`'s replicas field to match `scale`, after a write to the `Scale` subresource.
-    pub fn copy_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
+    pub fn copy_owners_to_object(self, scale: &Value, api_version: &str, object: &mut Value) {
         let owners = managers::read_managed_fields(scale);
         let replicas = FieldSet::from_paths([self.replicas]);
         let mut entries = Vec::new();
@@ -71,6 +71,9 @@ impl<'a> ScaleFieldOwnership<'a> {
             let entry = ManagedFieldsEntry { set, api_version: api_version.to_owned(), time: None };
             entries.push((owner.with_api_version(api_version), entry));
         }
-        managers::write_entries(object, entries.iter().map(|(id, it)| (id, it)).collect());
+        managers::write_managed_fields_entries(
+            object,
+            entries.iter().map(|(id, it)| (id, it)).collect(),
+        );
     }
 }

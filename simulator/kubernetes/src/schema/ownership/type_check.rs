@@ -28,8 +28,8 @@ fn check_value(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: 
                 errors.extend(scalar.type_error(value).map(|problem| format!("{path}: {problem}")));
             }
         }
-        TraversalKind::Map => check_fields(value, node, path, errors),
-        TraversalKind::List => check_items(value, node, path, errors),
+        TraversalKind::Map => check_field_types(value, node, path, errors),
+        TraversalKind::List => check_list_item_types(value, node, path, errors),
     }
 }
 
@@ -65,7 +65,12 @@ fn go_type_name(value: &Value) -> &'static str {
     }
 }
 
-fn check_fields(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
+fn check_field_types(
+    value: &Value,
+    node: &TypeNode,
+    path: &ManagedFieldPath,
+    errors: &mut Vec<String>,
+) {
     let Some(fields) = value.as_object() else {
         return push_type_error("map", value, path, errors);
     };
@@ -78,7 +83,12 @@ fn check_fields(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors:
     }
 }
 
-fn check_items(value: &Value, node: &TypeNode, path: &ManagedFieldPath, errors: &mut Vec<String>) {
+fn check_list_item_types(
+    value: &Value,
+    node: &TypeNode,
+    path: &ManagedFieldPath,
+    errors: &mut Vec<String>,
+) {
     if !value.is_array() {
         return push_type_error("list", value, path, errors);
     }

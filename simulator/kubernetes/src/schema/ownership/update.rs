@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::{
     Manager,
-    compare::{FieldDiff, compare},
+    compare::{FieldDiff, diff_fields},
     conflict::Conflict,
     field_set::FieldSet,
-    ignored_fields,
+    fields_ignored_by_write,
     managers::{ManagedFields, ManagedFieldsEntry, ManagerId, ManagerOperation},
     strip_unownable_fields,
 };
@@ -51,8 +51,8 @@ pub(super) fn record_update_ownership(
     manager: &Manager,
     schema: &TypeSchema,
 ) {
-    let ignored = ignored_fields(manager, schema);
-    let change = compare(old, new, &schema.root).excluding_fields(&ignored);
+    let ignored = fields_ignored_by_write(manager, schema);
+    let change = diff_fields(old, new, &schema.root).excluding_fields(&ignored);
     // Use a temporary identity, so that the operation takes fields from every existing entry, including this manager's.
     // It is merged into the manager's entry at the end.
     let operation =

@@ -59,7 +59,7 @@ proptest! {
         patch in any_merge_patch(),
     ) {
         let (live, patch) = (object_with_spec(live), object_with_spec(patch));
-        let merged = strategic_merge_patch(&live, &patch, &TypeSchema::deduced());
+        let merged = strategic_merge_patch(&live, &patch, &TypeSchema::for_unknown_kind());
         prop_assert_eq!(merged, Ok(merge_patch(&live, &patch)));
     }
 }

@@ -67,7 +67,7 @@ fn merge_map(
             delete_from_list(&mut merged, field, value);
         } else if let Some(field) = name.strip_prefix(SET_ORDER_PREFIX) {
             if !patch.contains_key(field) {
-                reorder_field(&mut merged, field, value, node);
+                reorder_list_field(&mut merged, field, value, node);
             }
         } else {
             let order = patch.get(&format!("{SET_ORDER_PREFIX}{name}"));
@@ -201,7 +201,7 @@ fn merge_items(
     Ok(order_merged_items(merged, live, &without("delete"), order, merge_key))
 }
 
-fn reorder_field(merged: &mut JsonObject, field: &str, order: &Value, node: &TypeNode) {
+fn reorder_list_field(merged: &mut JsonObject, field: &str, order: &Value, node: &TypeNode) {
     let key = node.field_type(field).and_then(|node| node.patch.merge_key.as_deref());
     if let (Some(Value::Array(items)), Some(key)) = (merged.get_mut(field), key) {
         let live = items.clone();

@@ -17,7 +17,7 @@ pub(super) fn apply_defaults(value: &mut Value, schema: &Schema) {
                 }
             }
             for (name, value) in fields {
-                if let Some(below) = schema.field(name) {
+                if let Some(below) = schema.field_schema(name) {
                     replace_null_with_default(value, below);
                     apply_defaults(value, below);
                 }
@@ -44,7 +44,7 @@ fn replace_null_with_default(value: &mut Value, schema: &Schema) {
 pub(super) fn drop_nulls(value: &mut Value, schema: Option<&Schema>) {
     match value {
         Value::Object(fields) => {
-            let below = |name: &str| schema.and_then(|schema| schema.field(name));
+            let below = |name: &str| schema.and_then(|schema| schema.field_schema(name));
             fields.retain(|name, value| {
                 let stays = |schema: &Schema| schema.nullable || schema.default.is_some();
                 !value.is_null() || below(name).is_none_or(stays)

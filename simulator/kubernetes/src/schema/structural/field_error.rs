@@ -72,7 +72,7 @@ impl FieldError {
     }
 
     /// Creates an `Invalid value` error that shows `value` exactly as given, without JSON quoting.
-    pub(super) fn invalid_verbatim(
+    pub(super) fn invalid_raw_value_error(
         path: &FieldPath,
         value: String,
         detail: impl Into<String>,
@@ -121,15 +121,15 @@ impl FieldPath {
         Self::default()
     }
 
-    pub(super) fn field(&self, name: &str) -> Self {
+    pub(super) fn child_field(&self, name: &str) -> Self {
         if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}.{name}", self.0)) }
     }
 
-    pub(super) fn key(&self, key: &str) -> Self {
+    pub(super) fn child_key(&self, key: &str) -> Self {
         Self(format!("{}[{key}]", self.0))
     }
 
-    pub(super) fn index(&self, index: usize) -> Self {
+    pub(super) fn child_index(&self, index: usize) -> Self {
         Self(format!("{}[{index}]", self.0))
     }
 

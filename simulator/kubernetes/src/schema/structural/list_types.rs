@@ -19,16 +19,16 @@ pub(super) fn check_unique_list_items(
     match value {
         Value::Object(fields) => {
             let nested = fields.iter().filter_map(|(name, value)| {
-                let (below, path) = schema.field_with_path(name, path)?;
+                let (below, path) = schema.field_schema_and_path(name, path)?;
                 Some(check_unique_list_items(value, below, &path))
             });
             nested.flatten().collect()
         }
         Value::Array(items) => {
-            let mut errors = validate_list(items, schema, path);
+            let mut errors = check_list_for_duplicates(items, schema, path);
             if let Some(below) = &schema.items {
                 for (i, item) in items.iter().enumerate() {
-                    errors.extend(check_unique_list_items(item, below, &path.index(i)));
+                    errors.extend(check_unique_list_items(item, below, &path.child_index(i)));
                 }
             }
             errors
@@ -37,7 +37,11 @@ pub(super) fn check_unique_list_items(
     }
 }
 
-fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<FieldError> {
+fn check_list_for_duplicates(
+    items: &[Value],
+    schema: &Schema,
+    path: &FieldPath,
+) -> Vec<FieldError> {
     match &schema.list {
         ListType::Atomic => Vec::new(),
         ListType::Set => duplicate_item_errors(items, path),
@@ -46,7 +50,12 @@ fn validate_list(items: &[Value], schema: &Schema, path: &FieldPath) -> Vec<Fiel
             if let Some(i) = odd {
                 let detail = "must be an object for an array of list-type map";
                 let value = items[i].clone();
-                return vec![FieldError::new(&path.index(i), ErrorKind::Invalid, value, detail)];
+                return vec![FieldError::new(
+                    &path.child_index(i),
+                    ErrorKind::Invalid,
+                    value,
+                    detail,
+                )];
             }
             let keys: Vec<Value> = items.iter().map(|item| item_key_fields(item, keys)).collect();
             duplicate_item_errors(&keys, path)
@@ -63,6 +72,6 @@ fn duplicate_item_errors(values: &[Value], path: &FieldPath) -> Vec<FieldError> 
     let second = |i: usize| values[..i].iter().filter(|value| **value == values[i]).count() == 1;
     (0..values.len())
         .filter(|i| second(*i))
-        .map(|i| FieldError::new(&path.index(i), ErrorKind::Duplicate, values[i].clone(), ""))
+        .map(|i| FieldError::new(&path.child_index(i), ErrorKind::Duplicate, values[i].clone(), ""))
         .collect()
 }

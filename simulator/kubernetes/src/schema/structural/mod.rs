@@ -58,12 +58,12 @@ impl StructuralSchema {
     pub fn validate(&self, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let mut errors = values::validate(object, old, &self.root);
         let root = FieldPath::root();
-        errors.extend(object_meta::validate_embedded(object, &self.root, &root));
+        errors.extend(object_meta::validate_embedded_resources(object, &self.root, &root));
         let duplicates = |value| list_types::check_unique_list_items(value, &self.root, &root);
         if old.is_none_or(|old| duplicates(old).is_empty()) {
             errors.extend(duplicates(object));
         }
-        if rules::has_rules(&self.root) {
+        if rules::has_cel_rules(&self.root) {
             if errors.iter().any(FieldError::blocks_cel_rules) {
                 errors.push(FieldError::cel_rules_skipped_error());
             } else {

@@ -30,26 +30,31 @@ const OBJECT_META_FIELDS: &[&str] = &[
 /// their paths.
 pub(super) fn prune_all_metadata(object: &mut Value, root: &Schema) -> Vec<String> {
     let mut pruned = prune_metadata(object, &FieldPath::root());
-    prune_embedded(object, root, &FieldPath::root(), &mut pruned);
+    prune_embedded_resource_metadata(object, root, &FieldPath::root(), &mut pruned);
     pruned
 }
 
-fn prune_embedded(value: &mut Value, schema: &Schema, path: &FieldPath, pruned: &mut Vec<String>) {
+fn prune_embedded_resource_metadata(
+    value: &mut Value,
+    schema: &Schema,
+    path: &FieldPath,
+    pruned: &mut Vec<String>,
+) {
     if schema.embedded_resource {
         pruned.extend(prune_metadata(value, path));
     }
     match value {
         Value::Object(fields) => {
             for (name, value) in fields {
-                if let Some(below) = schema.field(name) {
-                    prune_embedded(value, below, &path.field(name), pruned);
+                if let Some(below) = schema.field_schema(name) {
+                    prune_embedded_resource_metadata(value, below, &path.child_field(name), pruned);
                 }
             }
         }
         Value::Array(items) => {
             let Some(below) = &schema.items else { return };
             for (i, item) in items.iter_mut().enumerate() {
-                prune_embedded(item, below, &path.index(i), pruned);
+                prune_embedded_resource_metadata(item, below, &path.child_index(i), pruned);
             }
         }
         _ => {}
@@ -63,12 +68,12 @@ fn prune_metadata(object: &mut Value, path: &FieldPath) -> Vec<String> {
     let unknown = metadata.keys().filter(|name| !OBJECT_META_FIELDS.contains(&name.as_str()));
     let unknown: Vec<String> = unknown.cloned().collect();
     metadata.retain(|name, _| !unknown.contains(name));
-    let path = path.field("metadata");
-    unknown.into_iter().map(|name| path.field(&name).to_string()).collect()
+    let path = path.child_field("metadata");
+    unknown.into_iter().map(|name| path.child_field(&name).to_string()).collect()
 }
 
 /// Checks that every embedded resource has an `apiVersion` and a `kind`.
-pub(super) fn validate_embedded(
+pub(super) fn validate_embedded_resources(
     value: &Value,
     schema: &Schema,
     path: &FieldPath,
@@ -78,19 +83,22 @@ pub(super) fn validate_embedded(
         Value::Object(fields) => {
             if schema.embedded_resource {
                 for name in ["apiVersion", "kind"] {
-                    errors.extend(validate_type_meta_field(fields.get(name), &path.field(name)));
+                    errors.extend(validate_type_meta_field(
+                        fields.get(name),
+                        &path.child_field(name),
+                    ));
                 }
             }
             for (name, value) in fields {
-                if let Some((below, path)) = schema.field_with_path(name, path) {
-                    errors.extend(validate_embedded(value, below, &path));
+                if let Some((below, path)) = schema.field_schema_and_path(name, path) {
+                    errors.extend(validate_embedded_resources(value, below, &path));
                 }
             }
         }
         Value::Array(items) => {
             let Some(below) = &schema.items else { return errors };
             for (i, item) in items.iter().enumerate() {
-                errors.extend(validate_embedded(item, below, &path.index(i)));
+                errors.extend(validate_embedded_resources(item, below, &path.child_index(i)));
             }
         }
         _ => {}

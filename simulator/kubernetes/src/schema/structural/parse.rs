@@ -20,7 +20,7 @@ use super::schema::{AdditionalProperties, JsonType, Schema};
 
 /// The position of a schema within a CRD's `openAPIV3Schema`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SchemaNesting {
+enum SchemaPosition {
     /// The top-level schema.
     Root,
     /// The schema of a field or list item.
@@ -31,7 +31,7 @@ enum SchemaNesting {
 
 pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     let path = SchemaPath::root();
-    let parsed = parse_schema(schema, &path, SchemaNesting::Root)?;
+    let parsed = parse_schema(schema, &path, SchemaPosition::Root)?;
     match parsed.kind {
         Some(JsonType::Object) => Ok(parsed),
         Some(other) => {
@@ -41,7 +41,7 @@ pub(super) fn parse_root(schema: &Value) -> SchemaResult<Schema> {
     }
 }
 
-fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaNesting) -> SchemaResult<Schema> {
+fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaPosition) -> SchemaResult<Schema> {
     let Some(fields) = schema.as_object() else {
         return Err(path.invalid_error(schema.clone(), "must be a schema"));
     };
@@ -62,34 +62,34 @@ fn parse_schema(schema: &Value, path: &SchemaPath, level: SchemaNesting) -> Sche
         all_of: reader.parse_subschemas("allOf")?,
         any_of: reader.parse_subschemas("anyOf")?,
         one_of: reader.parse_subschemas("oneOf")?,
-        not: reader.parse_subschema("not", SchemaNesting::Limits)?,
+        not: reader.parse_subschema("not", SchemaPosition::Limits)?,
         rules: reader.parse_rules()?,
     };
     check_structure(&parsed, path, level)?;
-    if level != SchemaNesting::Limits {
+    if level != SchemaPosition::Limits {
         check_cel_rule_fields(&parsed, path, level)?;
     }
     Ok(parsed)
 }
 
 impl KeywordReader<'_> {
-    fn parse_properties(&self, level: SchemaNesting) -> SchemaResult<BTreeMap<String, Schema>> {
+    fn parse_properties(&self, level: SchemaPosition) -> SchemaResult<BTreeMap<String, Schema>> {
         let path = self.path.child_field("properties");
         let properties = self.fields.get("properties").and_then(Value::as_object);
         let parsed = properties.into_iter().flatten().map(|(name, schema)| {
             // A schema may constrain the root `metadata`, but does not define its structure.
             let level = match (level, name.as_str()) {
-                (SchemaNesting::Root, "metadata") => SchemaNesting::Limits,
-                _ => child_nesting(level),
+                (SchemaPosition::Root, "metadata") => SchemaPosition::Limits,
+                _ => child_schema_position(level),
             };
-            Ok((name.clone(), parse_schema(schema, &path.key(name), level)?))
+            Ok((name.clone(), parse_schema(schema, &path.child_key(name), level)?))
         });
         parsed.collect()
     }
 
     fn parse_additional_properties(
         &self,
-        level: SchemaNesting,
+        level: SchemaPosition,
     ) -> SchemaResult<AdditionalProperties> {
         Ok(match self.fields.get("additionalProperties") {
             None => AdditionalProperties::Unspecified,
@@ -100,7 +100,7 @@ impl KeywordReader<'_> {
                 AdditionalProperties::Of(Box::new(parse_schema(
                     schema,
                     &path,
-                    child_nesting(level),
+                    child_schema_position(level),
                 )?))
             }
         })
@@ -109,21 +109,21 @@ impl KeywordReader<'_> {
     fn parse_subschema(
         &self,
         key: &str,
-        level: SchemaNesting,
+        level: SchemaPosition,
     ) -> SchemaResult<Option<Box<Schema>>> {
         let schema = self.fields.get(key).filter(|schema| !schema.is_null());
-        let parsed =
-            schema.map(|it| parse_schema(it, &self.path.child_field(key), child_nesting(level)));
+        let parsed = schema
+            .map(|it| parse_schema(it, &self.path.child_field(key), child_schema_position(level)));
         Ok(parsed.transpose()?.map(Box::new))
     }
 
     fn parse_subschemas(&self, keyword: &str) -> SchemaResult<Vec<Schema>> {
-        let path = |i: usize| self.path.child_field(keyword).key(&i.to_string());
+        let path = |i: usize| self.path.child_field(keyword).child_key(&i.to_string());
         let schemas = self.get_list(keyword).iter().enumerate();
-        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaNesting::Limits)).collect()
+        schemas.map(|(i, schema)| parse_schema(schema, &path(i), SchemaPosition::Limits)).collect()
     }
 }
 
-fn child_nesting(level: SchemaNesting) -> SchemaNesting {
-    if level == SchemaNesting::Root { SchemaNesting::Structure } else { level }
+fn child_schema_position(level: SchemaPosition) -> SchemaPosition {
+    if level == SchemaPosition::Root { SchemaPosition::Structure } else { level }
 }

@@ -43,14 +43,14 @@ impl Pruner {
                     let known = schema.is_some_and(|schema| {
                         schema.properties.contains_key(&name) || schema.entries.is_allowed()
                     });
-                    let below = schema.and_then(|schema| schema.field(&name));
+                    let below = schema.and_then(|schema| schema.field_schema(&name));
                     if let (true, Some(value)) = (known, fields.get_mut(&name)) {
                         if below.is_some() {
-                            self.prune_child(value, below, &path.field(&name));
+                            self.prune_child(value, below, &path.child_field(&name));
                         }
                     } else if !preserve {
                         fields.remove(&name);
-                        self.pruned.push(path.field(&name).to_string());
+                        self.pruned.push(path.child_field(&name).to_string());
                     }
                 }
             }
@@ -60,7 +60,7 @@ impl Pruner {
                     return;
                 }
                 for (i, item) in items.iter_mut().enumerate() {
-                    self.prune_child(item, below, &path.index(i));
+                    self.prune_child(item, below, &path.child_index(i));
                 }
             }
             _ => {}

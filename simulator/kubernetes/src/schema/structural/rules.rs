@@ -23,8 +23,8 @@ use super::{
     schema::Schema,
 };
 
-pub(super) fn has_rules(schema: &Schema) -> bool {
-    !schema.rules.is_empty() || schema.subschemas().any(has_rules)
+pub(super) fn has_cel_rules(schema: &Schema) -> bool {
+    !schema.rules.is_empty() || schema.subschemas().any(has_cel_rules)
 }
 
 pub(super) fn evaluate_cel_rules(
@@ -78,7 +78,7 @@ fn evaluate_rules_recursively(
             for (i, item) in items.iter().enumerate() {
                 let old = correlation::find_old_list_item(old, item, context.types);
                 let items = context.rules.items.as_deref().zip(context.types.items.as_deref());
-                evaluate_rules_on_child(item, old, items, context.path.index(i), errors);
+                evaluate_rules_on_child(item, old, items, context.path.child_index(i), errors);
             }
         }
         Value::Object(fields) => {
@@ -88,8 +88,8 @@ fn evaluate_rules_recursively(
                     (context.rules.properties.get(name)).zip(context.types.properties.get(name));
                 let entry = context.rules.entries.schema().zip(context.types.entries.schema());
                 let path = match property {
-                    Some(_) => context.path.field(name),
-                    None => context.path.key(name),
+                    Some(_) => context.path.child_field(name),
+                    None => context.path.child_key(name),
                 };
                 evaluate_rules_on_child(value, old, property.or(entry), path, errors);
             }

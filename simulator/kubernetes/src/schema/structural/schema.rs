@@ -111,19 +111,19 @@ pub(super) struct NumericBound {
 
 impl Schema {
     /// Returns the schema of the property `name`, falling back to `additionalProperties`.
-    pub(super) fn field(&self, name: &str) -> Option<&Schema> {
+    pub(super) fn field_schema(&self, name: &str) -> Option<&Schema> {
         self.properties.get(name).or(self.entries.schema())
     }
 
     /// Returns the schema and path of the field `name`: `parent.name` for a property, `parent[name]` for a map entry.
-    pub(super) fn field_with_path(
+    pub(super) fn field_schema_and_path(
         &self,
         name: &str,
         parent: &FieldPath,
     ) -> Option<(&Self, FieldPath)> {
         match self.properties.get(name) {
-            Some(property) => Some((property, parent.field(name))),
-            None => Some((self.entries.schema()?, parent.key(name))),
+            Some(property) => Some((property, parent.child_field(name))),
+            None => Some((self.entries.schema()?, parent.child_key(name))),
         }
     }
 

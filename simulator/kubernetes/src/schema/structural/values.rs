@@ -77,7 +77,7 @@ fn validate_without_ratcheting(
             for (i, item) in items.iter().enumerate() {
                 if let Some(below) = &schema.items {
                     let old = correlation::find_old_list_item(old, item, schema);
-                    outcome.merge(validate_value(item, old, below, &path.index(i)));
+                    outcome.merge(validate_value(item, old, below, &path.child_index(i)));
                 }
             }
             schema.limits.check_item_count(items.len() as u64, path, &mut outcome);
@@ -127,14 +127,15 @@ fn check_fields(
 ) {
     schema.limits.check_property_count(fields.len() as u64, path, outcome);
     for (name, value) in fields {
-        if let Some(below) = schema.field(name) {
+        if let Some(below) = schema.field_schema(name) {
             let old = correlation::find_old_field(old, name);
-            outcome.merge(validate_value(value, old, below, &path.field(name)));
+            outcome.merge(validate_value(value, old, below, &path.child_field(name)));
         }
     }
     for name in &schema.limits.required {
         let missing = !fields.contains_key(name);
-        let error = || FieldError::new(&path.field(name), ErrorKind::Required, Value::Null, "");
+        let error =
+            || FieldError::new(&path.child_field(name), ErrorKind::Required, Value::Null, "");
         outcome.record_check_result(missing.then(error));
     }
 }

@@ -51,7 +51,7 @@ fn parse_schemas() -> BuiltinSchemas {
     record
 }
 
-pub(crate) fn ref_name(schema: &Value) -> Option<&str> {
+pub(crate) fn referenced_schema_name(schema: &Value) -> Option<&str> {
     let reference = schema.get("$ref").or_else(|| schema.get("allOf")?.get(0)?.get("$ref"))?;
     reference.as_str()?.strip_prefix(REF_PREFIX)
 }

@@ -16,7 +16,7 @@ use std::{
 
 use serde_json::Value;
 
-pub(crate) use builtin_schemas::{recorded_schemas, ref_name};
+pub(crate) use builtin_schemas::{recorded_schemas, referenced_schema_name};
 
 /// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct TypeSchema {
 }
 
 impl TypeSchema {
-    /// Returns the schema of a built-in kind, or the fallback schema [`Self::deduced`] if the kind is unknown.
+    /// Returns the schema of a built-in kind, or the fallback schema [`Self::for_unknown_kind`] if the kind is unknown.
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
         static BUILTIN_TYPE_SCHEMAS: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
@@ -42,18 +42,21 @@ impl TypeSchema {
             });
             kinds.collect()
         });
-        BUILTIN_TYPE_SCHEMAS.get(&format!("{group} {kind}")).cloned().unwrap_or_else(Self::deduced)
+        BUILTIN_TYPE_SCHEMAS
+            .get(&format!("{group} {kind}"))
+            .cloned()
+            .unwrap_or_else(Self::for_unknown_kind)
     }
 
     /// Builds the schema of a custom resource from the `openAPIV3Schema` of one CRD version.
     #[must_use]
     pub fn from_crd(open_api_v3_schema: &Value) -> Self {
-        open_api::custom_resource_type(open_api_v3_schema)
+        open_api::custom_resource_type_schema(open_api_v3_schema)
     }
 
     /// Returns the fallback schema for an unknown kind: maps are merged field by field, and lists are replaced whole.
     #[must_use]
-    pub fn deduced() -> Self {
+    pub fn for_unknown_kind() -> Self {
         let zero = serde_json::json!({});
         Self { root: TypeNode::schemaless(), zero, status_subresource: false }
     }

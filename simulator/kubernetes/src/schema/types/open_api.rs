@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::{
     ListMapKey, MergeShape, PatchStrategy, Scalar, TypeNode, TypeSchema, UndeclaredFieldPolicy,
-    builtin_schemas::{recorded_schemas, ref_name},
+    builtin_schemas::{recorded_schemas, referenced_schema_name},
 };
 
 /// Timestamp fields that appear in a serialized object even when they are unset. OpenAPI marks them as optional, but
@@ -23,7 +23,7 @@ const ALWAYS_SERIALIZED_TIME_FIELDS: [&str; 5] = [
     "deprecatedLastTimestamp",
 ];
 
-pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
+pub(super) fn custom_resource_type_schema(schema: &Value) -> TypeSchema {
     let preserve_unknown = preserves_unknown_fields(schema);
     let mut fields = build_property_types(schema, preserve_unknown);
     add_standard_object_fields(&mut fields);
@@ -34,7 +34,7 @@ pub(super) fn custom_resource_type(schema: &Value) -> TypeSchema {
 
 pub(super) fn builtin_type_schema(schema: &Value) -> TypeSchema {
     TypeSchema {
-        root: build_node(schema, false),
+        root: build_type_node(schema, false),
         zero: go_zero_value(schema),
         status_subresource: schema.pointer("/properties/status").is_some(),
     }
@@ -60,49 +60,51 @@ fn go_zero_value(schema: &Value) -> Value {
 }
 
 fn resolve_ref(schema: &Value) -> &Value {
-    ref_name(schema).and_then(|name| recorded_schemas().definitions.get(name)).unwrap_or(schema)
+    referenced_schema_name(schema)
+        .and_then(|name| recorded_schemas().definitions.get(name))
+        .unwrap_or(schema)
 }
 
 fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
     let common = recorded_schemas().object.iter();
-    fields.extend(common.map(|(name, schema)| (name.clone(), build_node(schema, false))));
+    fields.extend(common.map(|(name, schema)| (name.clone(), build_type_node(schema, false))));
 }
 
 /// Converts an OpenAPI `schema` to a [`TypeNode`].
 ///
 /// `preserve_unknown` is true if an ancestor of `schema` sets `x-kubernetes-preserve-unknown-fields`. Nested schemas
 /// inherit that setting for server-side apply, although they do not for pruning.
-fn build_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
+fn build_type_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode {
-        shape: deduce_shape(schema, preserve_unknown),
+        shape: infer_merge_shape(schema, preserve_unknown),
         patch: patch_strategy(schema),
     })
 }
 
-fn deduce_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
+fn infer_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     let preserve_unknown = preserve_unknown || preserves_unknown_fields(schema);
     let of = resolve_ref(schema);
     // For example a timestamp, a quantity or arbitrary JSON.
-    let is_opaque = ref_name(schema).is_some() && of.get("properties").is_none();
+    let is_opaque = referenced_schema_name(schema).is_some() && of.get("properties").is_none();
     let is_atomic = |it: &&Value| string_keyword(it, "x-kubernetes-map-type") == Some("atomic");
     if is_opaque || [schema, of].iter().any(is_atomic) {
         return MergeShape::Leaf;
     }
     match string_keyword(of, "type") {
-        Some("object") => object_shape(of, preserve_unknown),
-        Some("array") => array_shape(of, preserve_unknown),
+        Some("object") => object_merge_shape(of, preserve_unknown),
+        Some("array") => array_merge_shape(of, preserve_unknown),
         Some("boolean") => MergeShape::Scalar(Scalar::Boolean),
         Some("integer" | "number") => MergeShape::Scalar(Scalar::Numeric),
         Some("string") => MergeShape::Scalar(Scalar::String),
         Some(_) => MergeShape::Leaf,
         // Even if the schema declares properties, the value need not be an object.
         None if preserves_unknown_fields(of) => MergeShape::Open,
-        None if of.get("properties").is_some() => object_shape(of, preserve_unknown),
+        None if of.get("properties").is_some() => object_merge_shape(of, preserve_unknown),
         None => MergeShape::Open,
     }
 }
 
-fn object_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
+fn object_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     let mut fields = build_property_types(schema, preserve_unknown);
     let mut rest = additional_fields_policy(schema, preserve_unknown);
     if schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true)) {
@@ -116,13 +118,15 @@ fn object_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
 
 fn build_property_types(schema: &Value, preserve_unknown: bool) -> BTreeMap<String, Arc<TypeNode>> {
     let properties = schema["properties"].as_object().into_iter().flatten();
-    properties.map(|(name, schema)| (name.clone(), build_node(schema, preserve_unknown))).collect()
+    properties
+        .map(|(name, schema)| (name.clone(), build_type_node(schema, preserve_unknown)))
+        .collect()
 }
 
 fn additional_fields_policy(schema: &Value, preserve_unknown: bool) -> UndeclaredFieldPolicy {
     use UndeclaredFieldPolicy::{Closed, Entries};
     match schema.get("additionalProperties") {
-        Some(entries @ Value::Object(_)) => Entries(build_node(entries, preserve_unknown)),
+        Some(entries @ Value::Object(_)) => Entries(build_type_node(entries, preserve_unknown)),
         Some(Value::Bool(true)) => Entries(TypeNode::schemaless()),
         // A schema that declares no properties allows any.
         None if preserve_unknown || schema.get("properties").is_none() => {
@@ -132,12 +136,12 @@ fn additional_fields_policy(schema: &Value, preserve_unknown: bool) -> Undeclare
     }
 }
 
-fn array_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
+fn array_merge_shape(schema: &Value, preserve_unknown: bool) -> MergeShape {
     match string_keyword(schema, "x-kubernetes-list-type") {
         Some("set") => MergeShape::Set,
         Some("map") => {
             let keys = list_map_keys(schema);
-            let item = schema.get("items").map(|items| build_node(items, preserve_unknown));
+            let item = schema.get("items").map(|items| build_type_node(items, preserve_unknown));
             MergeShape::Keyed { keys, item: item.unwrap_or_else(TypeNode::schemaless) }
         }
         _ => MergeShape::Leaf,

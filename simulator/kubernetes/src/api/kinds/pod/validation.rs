@@ -241,14 +241,14 @@ fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut 
 
 /// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
 pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
-    let tolerations = check_tolerations(&pod["spec"], &live["spec"]);
+    let tolerations = check_tolerations_update(&pod["spec"], &live["spec"]);
     let immutable = (spec_with_allowed_edits_undone(pod, live) != live["spec"])
         .then(|| immutable_spec_error(pod, live));
     tolerations.into_iter().chain(immutable).collect()
 }
 
 /// Checks that an update only adds tolerations or changes their `tolerationSeconds`.
-fn check_tolerations(spec: &Value, live: &Value) -> Option<StatusCause> {
+fn check_tolerations_update(spec: &Value, live: &Value) -> Option<StatusCause> {
     let identity = |toleration: &Value| {
         let mut identity = toleration.clone();
         if let Some(identity) = identity.as_object_mut() {

@@ -37,15 +37,15 @@ pub(crate) struct SchemaPath(FieldPath);
 
 impl SchemaPath {
     pub(super) fn root() -> Self {
-        Self(FieldPath::root().field("openAPIV3Schema"))
+        Self(FieldPath::root().child_field("openAPIV3Schema"))
     }
 
     pub(crate) fn child_field(&self, name: &str) -> Self {
-        Self(self.0.field(name))
+        Self(self.0.child_field(name))
     }
 
-    pub(crate) fn key(&self, name: &str) -> Self {
-        Self(self.0.key(name))
+    pub(crate) fn child_key(&self, name: &str) -> Self {
+        Self(self.0.child_key(name))
     }
 
     pub(crate) fn invalid_error(
@@ -57,8 +57,12 @@ impl SchemaPath {
     }
 
     /// Creates an `Invalid value` error at this path that shows `value` exactly as given, without JSON quoting.
-    pub(crate) fn invalid_verbatim(&self, value: String, detail: impl Into<String>) -> SchemaError {
-        FieldError::invalid_verbatim(&self.0, value, detail).into()
+    pub(crate) fn invalid_raw_value_error(
+        &self,
+        value: String,
+        detail: impl Into<String>,
+    ) -> SchemaError {
+        FieldError::invalid_raw_value_error(&self.0, value, detail).into()
     }
 
     pub(crate) fn required_error(&self, detail: &str) -> SchemaError {
@@ -84,7 +88,7 @@ impl SchemaPath {
     pub(super) fn field_error_to_schema_error(&self, mut error: FieldError) -> SchemaError {
         error.field = match error.field.as_str() {
             "<nil>" => self.0.to_string(),
-            below => self.0.field(below).to_string(),
+            below => self.0.child_field(below).to_string(),
         };
         error.into()
     }

@@ -109,6 +109,6 @@ impl KeywordReader<'_> {
     pub(super) fn parse_rules(&self) -> SchemaResult<Vec<Rule>> {
         let rules = self.get_list("x-kubernetes-validations").iter().enumerate();
         let path = self.path.child_field("x-kubernetes-validations");
-        rules.map(|(i, rule)| Rule::parse(rule, &path.key(&i.to_string()))).collect()
+        rules.map(|(i, rule)| Rule::parse(rule, &path.child_key(&i.to_string()))).collect()
     }
 }

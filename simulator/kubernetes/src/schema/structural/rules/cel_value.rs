@@ -68,7 +68,7 @@ pub(super) fn json_to_cel(value: &Value, schema: Option<&Schema>) -> CelValue {
     match value {
         Value::Null => CelValue::Null,
         Value::Bool(value) => CelValue::Bool(*value),
-        Value::Number(number) => from_number(number, kind),
+        Value::Number(number) => number_to_cel(number, kind),
         Value::String(text) => string_to_cel(text, schema),
         Value::Array(items) => {
             let below = schema.and_then(|schema| schema.items.as_deref());
@@ -110,7 +110,7 @@ fn cel_string_key(name: &str) -> Key {
     Key::String(Arc::new(name.to_owned()))
 }
 
-fn from_number(number: &serde_json::Number, kind: Option<JsonType>) -> CelValue {
+fn number_to_cel(number: &serde_json::Number, kind: Option<JsonType>) -> CelValue {
     let float = number.as_f64().unwrap_or(f64::NAN);
     match (kind, number.as_i64()) {
         (Some(JsonType::Number), _) | (_, None) => CelValue::Float(float),

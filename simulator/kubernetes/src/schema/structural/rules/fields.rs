@@ -21,12 +21,12 @@ type InferredType<'a> = Option<(&'a Schema, bool)>;
 ///
 /// # Errors
 /// Returns the real API server's message if the rule uses an undefined field or does not evaluate to a boolean.
-pub(super) fn check_rule(
+pub(super) fn type_check_cel_rule(
     rule: &IdedExpr,
     schema: &Schema,
     is_resource: bool,
 ) -> Result<(), String> {
-    match infer_schema(rule, schema, is_resource)? {
+    match infer_expression_type(rule, schema, is_resource)? {
         Some((schema, _)) if schema.kind.is_some_and(|kind| kind != JsonType::Boolean) => {
             Err("cel expression must evaluate to a bool".to_owned())
         }
@@ -34,12 +34,12 @@ pub(super) fn check_rule(
     }
 }
 
-fn infer_schema<'a>(
+fn infer_expression_type<'a>(
     expr: &IdedExpr,
     root: &'a Schema,
     is_resource: bool,
 ) -> Result<InferredType<'a>, String> {
-    let visit = |expr| infer_schema(expr, root, is_resource);
+    let visit = |expr| infer_expression_type(expr, root, is_resource);
     match &expr.expr {
         Expr::Ident(name) if name == "self" || name == "oldSelf" => {
             return Ok(Some((root, is_resource)));

@@ -95,9 +95,11 @@ impl Rule {
             // `oldSelf` is an optional here, so its selections cannot be checked against the schema.
             return Ok(());
         }
-        fields::check_rule(self.program.expression(), schema, is_object).map_err(|detail| {
-            path.child_field("rule").invalid_verbatim(format_rule(&self.source), detail)
-        })
+        fields::type_check_cel_rule(self.program.expression(), schema, is_object).map_err(
+            |detail| {
+                path.child_field("rule").invalid_raw_value_error(format_rule(&self.source), detail)
+            },
+        )
     }
 
     pub(super) fn evaluate(&self, input: &RuleInput<'_>) -> Option<FieldError> {
@@ -114,13 +116,14 @@ impl Rule {
             Ok(_) => {
                 let path = match self.field_path.as_str() {
                     "" => path.clone(),
-                    below => path.field(below),
+                    below => path.child_field(below),
                 };
                 Some(FieldError::new(&path, self.kind, kind, self.failure_message(&context)))
             }
             Err(error) => {
                 let name = if self.message.is_empty() { &self.rule } else { &self.message };
-                let detail = format!("{} evaluating rule: {name}", upstream_error_message(&error));
+                let detail =
+                    format!("{} evaluating rule: {name}", api_server_error_message(&error));
                 Some(FieldError::new(path, ErrorKind::Invalid, kind, detail))
             }
         }
@@ -155,7 +158,7 @@ impl Rule {
 
 fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
     let program = Program::compile(source).map_err(|error| {
-        path.invalid_verbatim(format_rule(rule), format!("compilation failed: {error}"))
+        path.invalid_raw_value_error(format_rule(rule), format!("compilation failed: {error}"))
     })?;
     let references = program.references();
     let mut called: Vec<&str> = references.functions();
@@ -169,7 +172,7 @@ fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResu
         }
         Some((name, library::UnavailableCelFunction::Unknown)) => {
             let detail = format!("compilation failed: undeclared reference to '{name}'");
-            Err(path.invalid_verbatim(format_rule(rule), detail))
+            Err(path.invalid_raw_value_error(format_rule(rule), detail))
         }
     }
 }
@@ -206,7 +209,7 @@ fn field_path_for_errors(path: &str) -> String {
 }
 
 /// Translates common evaluation errors to the messages of the API server's CEL evaluator.
-fn upstream_error_message(error: &ExecutionError) -> String {
+fn api_server_error_message(error: &ExecutionError) -> String {
     use ExecutionError::{DivisionByZero, IndexOutOfBounds, NoSuchKey, Overflow, RemainderByZero};
     match error {
         NoSuchKey(key) => format!("no such key: {key}"),

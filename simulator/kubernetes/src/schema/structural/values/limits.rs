@@ -89,7 +89,8 @@ impl ValueConstraints {
             outcome.record_check_result((size < min).then(error));
         }
         if let Some(max) = self.max_items {
-            outcome.record_check_result((size > max).then(|| too_many_error(path, size, max)));
+            outcome
+                .record_check_result((size > max).then(|| too_many_items_error(path, size, max)));
         }
     }
 
@@ -105,12 +106,13 @@ impl ValueConstraints {
             outcome.record_check_result((size < min).then(error));
         }
         if let Some(max) = self.max_properties {
-            outcome.record_check_result((size > max).then(|| too_many_error(path, size, max)));
+            outcome
+                .record_check_result((size > max).then(|| too_many_items_error(path, size, max)));
         }
     }
 }
 
-fn too_many_error(path: &FieldPath, size: u64, max: u64) -> FieldError {
+fn too_many_items_error(path: &FieldPath, size: u64, max: u64) -> FieldError {
     let items = if max == 1 { "item" } else { "items" };
     let detail = format!("must have at most {max} {items}");
     FieldError::new(path, ErrorKind::TooMany, size, detail)
