@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use chaos::{Observation, json_path, observation::ObservedCluster};
+use chaos::{
+    Observation, json_path,
+    observation::{ObservedCluster, ObservedPod},
+};
 use operator::cluster::identity::RESTORE_ANNOTATION;
 use serde_json::{Value, json};
 
@@ -128,6 +131,9 @@ impl ScenarioRun<'_> {
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
+                (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
+                    "the join waits for the user, and only the external members serve".to_owned(),
+                ),
                 (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
@@ -385,4 +391,9 @@ fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress 
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     let reason = reason.unwrap_or("none");
     Waiting(format!("the operator is stuck (status condition reason: {reason})"))
+}
+
+fn has_only_learners(observed: &Observation) -> bool {
+    let is_learner = |pod: &ObservedPod| pod.member.as_ref().is_some_and(|it| it.learner);
+    !observed.pods.is_empty() && observed.pods.iter().all(is_learner)
 }
