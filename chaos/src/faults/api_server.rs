@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     targeting::DamageKind,
-    world::{ActiveFault, STALE_READ_COVERAGE_KEY, WorldResult, reject_call, unsupported_error},
+    world::{ActiveFault, STALE_READ_COVERAGE_KEY, WorldOperationError, WorldResult, reject_call},
 };
 
 const SLOW_RESPONSE_DELAY: Duration = Duration::from_secs(2);
@@ -204,7 +204,10 @@ async fn restart_on_stale_api_server(fault: &ActiveFault) -> WorldResult {
     let (interceptor, net) =
         (Arc::clone(fault.interceptor()?), Arc::clone(fault.kubernetes()?.net()));
     let started = fault.kubernetes()?.start_stale_api_server().await;
-    let (host, server) = started.map_err(|error| unsupported_error(&format!(": {error}")))?;
+    let (host, server) = started.map_err(|error| WorldOperationError::Host {
+        doing: "a stale API server".to_owned(),
+        why: error.to_string(),
+    })?;
     let over = Arc::new(AtomicBool::new(false));
     let (world, lasts, is_over) = (Arc::clone(&fault.world), fault.lasts, Arc::clone(&over));
     let reads = Arc::clone(&interceptor);

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     targeting::OperatorKillTiming,
-    world::{ActiveFault, WorldResult, operator_kill_coverage_key, unsupported_error},
+    world::{ActiveFault, WorldOperationError, WorldResult, operator_kill_coverage_key},
 };
 
 /// The delay between killing a host's process and removing the host from the simulated network. It gives the peers time
@@ -87,7 +87,10 @@ fn run_second_operator(fault: &ActiveFault, rewriter: Option<Arc<dyn Interceptor
     }
     let kubernetes = fault.kubernetes()?;
     let other = kubernetes.start_intercepted_operator(operator_options(), rewriter);
-    let other = other.map_err(|error| unsupported_error(&format!(": {error}")))?;
+    let other = other.map_err(|error| WorldOperationError::Host {
+        doing: "a second operator".to_owned(),
+        why: error.to_string(),
+    })?;
     let net = Arc::clone(kubernetes.net());
     fault.add_undo(move || kill_and_remove_host(&net, other.host()));
     Ok(())
