@@ -25,11 +25,10 @@ impl Action {
             } => *ordinal,
             _ => return None,
         };
-        let serves = |pod: &PodView| pod.is_served && !pod.terminating;
         let mut others = observed.pods.iter().filter(|(ordinal, _)| **ordinal != target);
         let can_drain = template_has_serving_label(observed)
-            && observed.pods.get(&target).is_some_and(serves)
-            && others.any(|(_, pod)| serves(pod) && pod.serving_label != Some(false));
+            && observed.pods.get(&target).is_some_and(is_serving)
+            && others.any(|(_, pod)| keeps_serving(pod));
         can_drain.then_some(target)
     }
 }
@@ -39,9 +38,7 @@ impl Plan {
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
         // A newer operator may be draining a member for a restart that this one does not plan.
-        let serves =
-            |pod: &PodView| pod.is_served && !pod.terminating && pod.serving_label != Some(false);
-        if is_rendered_by_newer_operator(observed) && observed.pods.values().any(serves) {
+        if is_rendered_by_newer_operator(observed) && observed.pods.values().any(keeps_serving) {
             return Vec::new();
         }
         let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
@@ -70,4 +67,13 @@ pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
 
 fn template_has_serving_label(observed: &Observed) -> bool {
     observed.stateful_set.as_ref().is_some_and(|set| set.has_serving_label)
+}
+
+fn is_serving(pod: &PodView) -> bool {
+    pod.is_served && !pod.terminating
+}
+
+/// Whether `pod` serves clients and is not being drained.
+fn keeps_serving(pod: &PodView) -> bool {
+    is_serving(pod) && pod.serving_label != Some(false)
 }
