@@ -53,7 +53,7 @@ pub fn compare_with_script(options: &ScriptComparisonOptions) -> Result<(), Box<
     let scenario = scaling_scenario(options.etcd_version)?;
     let prepared = worlds::prepare_world(WorldKind::Kube, None, &options.kube)
         .map_err(|error| format!("failed to prepare the cluster: {}", error.0))?;
-    let PrepareOutcome::Here(world) = prepared else {
+    let WorldSetupOutcome::Here(world) = prepared else {
         return Err("failed to prepare the cluster: the setup ran in a child process, which this benchmark \
                     does not support"
             .into());

@@ -75,22 +75,27 @@ pub async fn observe_etcd_members(
     }
     let is_bootstrapped = observed.status.cluster_id.is_some();
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
-        let (metrics, logged) = futures::join!(
-            scrape_metrics(&observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
-            fetch_archived_revision(&observed, dial)
-        );
-        observed.logged_revision = logged.or(observed.status.logged_revision);
-        // Ignore the metrics of a split-brain member: they describe a different cluster.
-        let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
-        let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
-        for (ordinal, [applied, revision]) in metrics {
-            if observed.report_by_ordinal(ordinal).is_none() {
-                observed.unserved.extend(applied.map(|it| (ordinal, it)));
-            }
-            observed.revisions.extend(revision.map(|it| (ordinal, it)));
-        }
+        observe_surviving_data(&mut observed, dial).await;
     }
     observed
+}
+
+/// Records how much data each member and the change log hold, which decides the advice after a loss of quorum.
+async fn observe_surviving_data(observed: &mut Observed, dial: &dyn Dial) {
+    let (metrics, logged) = futures::join!(
+        scrape_metrics(observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
+        fetch_archived_revision(observed, dial)
+    );
+    observed.logged_revision = logged.or(observed.status.logged_revision);
+    // Ignore the metrics of a split-brain member: they describe a different cluster.
+    let is_second = |ordinal: u32| ordinal == 0 && observed.second_cluster.is_some();
+    let metrics: Vec<_> = metrics.into_iter().filter(|it| !is_second(it.0)).collect();
+    for (ordinal, [applied, revision]) in metrics {
+        if observed.report_by_ordinal(ordinal).is_none() {
+            observed.unserved.extend(applied.map(|it| (ordinal, it)));
+        }
+        observed.revisions.extend(revision.map(|it| (ordinal, it)));
+    }
 }
 
 /// Adds the status reports to `observed`. Returns the ordinals of the members that require authentication.

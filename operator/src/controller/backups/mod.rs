@@ -5,6 +5,7 @@
 //! in the status. If the operator crashes between these two steps, it finds the pod again by name.
 
 mod arguments;
+mod pods;
 mod priority;
 mod recovery_guard;
 
@@ -28,7 +29,7 @@ use kube::{
 };
 use serde_json::json;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::{shard::Shard, status_patch::UNKNOWN_FIELD_ERROR_TEXT, watches::BackupWatches};
 use crate::{
@@ -38,28 +39,22 @@ use crate::{
     },
     backend::Backend,
     backup,
-    backup::{BackupAttempt, ObservedBackup, SCHEDULED_ANNOTATION},
-    cluster::identity::{ClusterIdentity, domain_from_status},
+    backup::{ObservedBackup, SCHEDULED_ANNOTATION},
     error::{error_chain_to_string, permanent_rejection},
-    execute::{create_agent_pod, delete_by_uid, write_status},
+    execute::{delete_by_uid, write_status},
     k8s::{indexed_store::IndexedStore, lookup::find_by_name, object::NamespacedResource},
     observe::{
-        AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
-        CachesSynced, DrillCluster, ObjectCaches, agent_pod_view, is_owned_by,
+        AgentState, BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, CachesClosed,
+        CachesSynced, ObjectCaches, agent_pod_view,
     },
     resources::{
         FIELD_MANAGER,
         backup::{
-            agent_keys::mount_decryption_keys,
-            agent_pod::{
-                BACKUP_LABEL, BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name,
-                with_pull_policy, with_snapshot_storage,
-            },
+            agent_pod::{BACKUP_LABEL, backup_pod_name, legacy_backup_pod_name},
             archiver_pod::archiver_backup_name_prefix,
-            image_check::add_etcdutl_check_container,
         },
     },
-    validate::{SpecForBackups, spec_for_backups, validate},
+    validate::spec_for_backups,
 };
 
 pub(super) struct BackupContext {
@@ -150,9 +145,8 @@ async fn reconcile(
     context.filled.clone().await?;
     let name = &backup.spec.cluster_ref.name;
     let is_finished = backup.status.as_ref().is_some_and(|it| it.phase.is_final());
-    let Some(_permit) =
-        context.shard.try_acquire_ownership_guard((namespace.clone(), name.clone()))
-    else {
+    let key = (namespace.clone(), name.clone());
+    let Some(_permit) = context.shard.try_acquire_ownership_guard(key) else {
         // The cluster may move to this shard before the backup is finished.
         let retry = (!is_finished).then_some(RETRY_DELAY);
         return Ok(retry.map_or_else(Requeue::await_change, Requeue::requeue));
@@ -317,118 +311,6 @@ impl BackupContext {
         slots.retain(|key, (name, _)| *key != of || *name != own);
     }
 
-    /// Whether the API server has the backup pod for attempt number `attempt`. The cache may not show a new pod yet.
-    /// Without this check, the operator would consider that pod lost and start one attempt after another.
-    async fn pod_exists_in_api(
-        &self,
-        backup: &EtcdBackup,
-        attempt: u32,
-    ) -> Result<bool, BackupError> {
-        let pods: Api<Pod> = self.namespaced_api(&backup.namespace().unwrap_or_default());
-        let name = backup_pod_name(&backup.name_any(), attempt);
-        let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
-        let uid = backup.uid().unwrap_or_default();
-        let own = pod.filter(|pod| is_owned_by(pod, &uid));
-        Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
-    }
-
-    fn last_attempt_pod(
-        &self,
-        backup: &EtcdBackup,
-        namespace: &str,
-        cluster: Option<&EtcdCluster>,
-    ) -> Option<AgentPod> {
-        let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
-        let uid = backup.metadata.uid.as_deref()?;
-        let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
-            let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
-            is_owned_by(&*pod, uid).then_some(pod)
-        });
-        own.map(|pod| recovery_guard::backup_pod_state(&pod, cluster))
-    }
-
-    /// Returns the pods of all attempts before the last. Their results are already in the status.
-    fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
-        let last = possible_pod_names(backup, attempts);
-        let uid = backup.uid().unwrap_or_default();
-        let [namespace, cluster] = cluster_key(backup);
-        let pods = self.pods.objects_in_group(&namespace, &cluster);
-        let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
-        let own = own.map(|pod| agent_pod_view(pod));
-        own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
-    }
-
-    async fn create_backup_pod(
-        &self,
-        backup: &EtcdBackup,
-        effective: &SpecForBackups<'_>,
-        attempt: &BackupAttempt,
-    ) -> Result<(), BackupError> {
-        let cluster = &*effective.cluster;
-        let identity = ClusterIdentity {
-            name: cluster.name_any(),
-            namespace: cluster.namespace().unwrap_or_default(),
-            uid: cluster.uid().unwrap_or_default(),
-            domain: domain_from_status(cluster).unwrap_or(&self.domain).to_owned(),
-            secure_peers: false,
-            volumes: None,
-        };
-        let spare = self.keep_backup_under_test_args(cluster, &identity).await?;
-        let backups = self.namespaced_api(&identity.namespace);
-        let preflight = arguments::restore_preflight_args(backup, &backups).await;
-        let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
-        let members = cluster.status.iter().flat_map(|it| &it.members);
-        let size = members.filter_map(|it| it.db_size).max();
-        let source = BackupPodInputs {
-            image: self.image.as_deref().unwrap_or_default(),
-            variables: &self.variables,
-            cluster: &identity,
-            member: identity.ordinal_of_name(&attempt.member).unwrap_or_default(),
-            store: &attempt.store,
-            template: &cluster.spec.pod_template,
-            resources: &with_snapshot_storage(&cluster.spec.resources, size),
-            tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
-            more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
-                .concat(),
-        };
-        let mut pod = backup_pod(backup, attempt.number, &source);
-        recovery_guard::annotate_recovery_count(&mut pod, cluster);
-        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
-            let options = cluster.spec.backup.as_ref();
-            mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
-            if let Ok(desired) = validate(cluster, &identity.domain) {
-                add_etcdutl_check_container(&mut pod, &desired.image);
-            }
-        }
-        let pod = with_pull_policy(pod, self.pull_policy.as_deref());
-        let pods = self.namespaced_api(&identity.namespace);
-        let made = create_agent_pod(&pods, pod, &cluster.spec.resources).await;
-        if made.map_err(wrap_kube_error("create the backup pod"))? {
-            let (namespace, member) = (identity.namespace, &attempt.member);
-            let pod = backup_pod_name(&backup.name_any(), attempt.number);
-            info!(namespace, pod, member, "backing up");
-        }
-        Ok(())
-    }
-
-    /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
-    /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
-    async fn keep_backup_under_test_args(
-        &self,
-        cluster: &EtcdCluster,
-        identity: &ClusterIdentity,
-    ) -> Result<Vec<String>, BackupError> {
-        if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
-            return Ok(Vec::new());
-        }
-        let clusters: Api<EtcdCluster> = self.namespaced_api(&identity.namespace);
-        let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
-        let drill =
-            drill.map_err(wrap_kube_error("read the EtcdCluster of the drill (restore test)"))?;
-        let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
-        Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
-    }
-
     /// Records in an annotation when the EtcdBackup was requested. Unlike the creation timestamp, the annotation
     /// survives if the object is copied. A 403 is ignored, because the ClusterRole of earlier releases forbids this
     /// patch.
@@ -536,18 +418,6 @@ impl BackupContext {
         let deleted = delete_by_uid(&backups, &backup.name_any(), backup.uid()).await;
         deleted.map_err(wrap_kube_error("delete an earlier EtcdBackup"))
     }
-
-    async fn delete_pod(&self, namespace: &str, pod: &AgentPod) -> Result<(), BackupError> {
-        let uid = Some(pod.uid.clone());
-        let deleted = delete_by_uid::<Pod>(&self.namespaced_api(namespace), &pod.name, uid).await;
-        deleted.map_err(wrap_kube_error("delete the backup pod"))
-    }
-}
-
-/// Returns the two possible pod names for a backup attempt: in the current format and in the legacy format.
-fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
-    let name = backup.name_any();
-    [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
 }
 
 fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
@@ -557,8 +427,4 @@ fn cluster_key(backup: &EtcdBackup) -> [String; 2] {
 
 fn wrap_kube_error(operation: &'static str) -> impl FnOnce(kube::Error) -> BackupError {
     move |error| BackupError::Kubernetes(operation, error)
-}
-
-fn serves_tls(cluster: &EtcdCluster) -> bool {
-    cluster.status.iter().flat_map(|it| &it.endpoints).any(|url| url.starts_with("https://"))
 }

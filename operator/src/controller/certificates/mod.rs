@@ -4,6 +4,7 @@
 //! Invariants: when the user provides a new certificate, members keep the old one until the new one passes validation.
 
 mod cert_manager;
+mod external;
 mod join;
 mod objects;
 mod publish;
@@ -28,14 +29,12 @@ use crate::{
         identity::ClusterIdentity,
     },
     error::error_chain_to_string,
-    k8s::lookup::find_by_name,
     resources::{join_secret, tls as render},
     tls::{
         ActiveCertificates, Certificates, CertificatesState, ClusterCas, DesiredCertificates,
         ExternalCaPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
     },
 };
-use cert_manager::IssuanceResult;
 use join::JoinSettings;
 
 /// Interval between certificate reconciles when no polling is needed: all Secrets are watched, and no renewal is due.
@@ -235,33 +234,6 @@ struct CertificateReconciler<'a> {
 }
 
 impl CertificateReconciler<'_> {
-    /// Returns the externally signed server certificate, if the spec requests one. The current certificate stays in use
-    /// until a valid replacement exists.
-    async fn resolve_external_certificate(
-        &self,
-        tls: &DesiredTls,
-        current: Option<&ActiveCertificates>,
-        signers: &ClusterCas,
-    ) -> Result<ExternalCertificateState, CertificateError> {
-        let issued = match (&tls.secret, &tls.issuer) {
-            (Some(name), _) => {
-                IssuanceResult::from_user_secret(self.read_provided_certificate(name).await?)
-            }
-            (None, Some(issuer)) => self.request_certificate(issuer).await?,
-            (None, None) => return Ok(ExternalCertificateState::default()),
-        };
-        let is_awaited = issued.is_awaited;
-        let (own, problem) = match (issued.own, current) {
-            (Ok(own), _) => (Some(own), issued.problem),
-            (Err(why), None) if is_awaited => return Err(CertificateError::Awaited(why)),
-            (Err(why), None) => return Err(CertificateError::Refused(why)),
-            (Err(why), Some(current)) => {
-                (current.external_certificate(signers), (!is_awaited).then_some(why))
-            }
-        };
-        Ok(ExternalCertificateState { own, problem, is_awaited })
-    }
-
     async fn read_certs_without_rotating(
         &self,
     ) -> Result<(Certificates, CertStability), CertificateError> {
@@ -298,8 +270,7 @@ impl CertificateReconciler<'_> {
         };
         let (joined, join_problem) = self.next_join_credentials(&copy, before.as_ref()).await?;
         // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
-        let is_bootstrapped = self.join.is_bootstrapped;
-        let before = before.filter(|_| is_bootstrapped || joined.cas == copy.cas);
+        let before = before.filter(|_| self.join.is_bootstrapped || joined.cas == copy.cas);
         let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
@@ -343,14 +314,24 @@ impl CertificateReconciler<'_> {
         }
         certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
         let settled = settled && certificates.users_without.is_empty();
-        let stability = match settled {
+        Ok((certificates, self.stability(settled, &next, &target, policy)))
+    }
+
+    /// Decides how long the certificates stay valid without another reconcile.
+    fn stability(
+        &self,
+        is_settled: bool,
+        active: &ActiveCertificates,
+        target: &DesiredCertificates<'_>,
+        policy: ExternalCaPolicy,
+    ) -> CertStability {
+        match is_settled {
             true if self.join.is_join_secret_in_use() => {
-                CertStability::from_settled(is_bootstrapped)
+                CertStability::from_settled(self.join.is_bootstrapped)
             }
-            true if can_skip_certificate_polling(&next, &target, policy) => CertStability::Lasting,
-            _ => CertStability::from_settled(settled),
-        };
-        Ok((certificates, stability))
+            true if can_skip_certificate_polling(active, target, policy) => CertStability::Lasting,
+            _ => CertStability::from_settled(is_settled),
+        }
     }
 
     /// Returns `spec.tls.trustIssuerForClients`.
@@ -536,29 +517,6 @@ impl CertificateReconciler<'_> {
         }
         let damaged = || format!("the CA Secret {} is damaged", identity.ca_secret_name());
         next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
-    }
-
-    /// Reads and validates the certificate in a user-provided Secret. The inner error says why it is unusable.
-    async fn read_provided_certificate(
-        &self,
-        name: &str,
-    ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
-        let Some(secret) = find_by_name(&self.namespaced_api::<Secret>(), name).await? else {
-            return Ok(Err(format!("Secret {name} does not exist")));
-        };
-        Ok(self.validate_certificate_secret(name, &secret))
-    }
-
-    fn validate_certificate_secret(
-        &self,
-        name: &str,
-        secret: &Secret,
-    ) -> Result<ExternalCertificate, String> {
-        let own = render::read_external_certificate(secret);
-        let own = own.ok_or_else(|| format!("Secret {name} must contain tls.crt and tls.key"))?;
-        let checked = own.validate_for_names(&self.client_facing_dns_names(), self.now());
-        checked.map_err(|why| format!("in Secret {name}, {}", error_chain_to_string(&why)))?;
-        Ok(own)
     }
 }
 

@@ -1,0 +1,157 @@
+//! Finds, creates and deletes the pods of a backup's attempts.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use tracing::info;
+
+use super::{BackupContext, BackupError, arguments, cluster_key, recovery_guard, wrap_kube_error};
+use crate::{
+    api::{EtcdBackup, EtcdCluster},
+    backup::BackupAttempt,
+    cluster::identity::{ClusterIdentity, domain_from_status},
+    execute::{create_agent_pod, delete_by_uid},
+    observe::{AgentPod, BEFORE_RESTORE_ANNOTATION, DrillCluster, agent_pod_view, is_owned_by},
+    resources::backup::{
+        agent_keys::mount_decryption_keys,
+        agent_pod::{
+            BackupPodInputs, backup_pod, backup_pod_name, legacy_backup_pod_name, with_pull_policy,
+            with_snapshot_storage,
+        },
+        image_check::add_etcdutl_check_container,
+    },
+    validate::{SpecForBackups, validate},
+};
+
+impl BackupContext {
+    /// Whether the API server has the backup pod for attempt number `attempt`. The cache may not show a new pod yet.
+    /// Without this check, the operator would consider that pod lost and start one attempt after another.
+    pub(super) async fn pod_exists_in_api(
+        &self,
+        backup: &EtcdBackup,
+        attempt: u32,
+    ) -> Result<bool, BackupError> {
+        let pods: Api<Pod> = self.namespaced_api(&backup.namespace().unwrap_or_default());
+        let name = backup_pod_name(&backup.name_any(), attempt);
+        let pod = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
+        let uid = backup.uid().unwrap_or_default();
+        let own = pod.filter(|pod| is_owned_by(pod, &uid));
+        Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
+    }
+
+    pub(super) fn last_attempt_pod(
+        &self,
+        backup: &EtcdBackup,
+        namespace: &str,
+        cluster: Option<&EtcdCluster>,
+    ) -> Option<AgentPod> {
+        let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
+        let uid = backup.metadata.uid.as_deref()?;
+        let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
+            let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
+            is_owned_by(&*pod, uid).then_some(pod)
+        });
+        own.map(|pod| recovery_guard::backup_pod_state(&pod, cluster))
+    }
+
+    /// Returns the pods of all attempts before the last. Their results are already in the status.
+    pub(super) fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
+        let last = possible_pod_names(backup, attempts);
+        let uid = backup.uid().unwrap_or_default();
+        let [namespace, cluster] = cluster_key(backup);
+        let pods = self.pods.objects_in_group(&namespace, &cluster);
+        let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
+        let own = own.map(|pod| agent_pod_view(pod));
+        own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
+    }
+
+    pub(super) async fn create_backup_pod(
+        &self,
+        backup: &EtcdBackup,
+        effective: &SpecForBackups<'_>,
+        attempt: &BackupAttempt,
+    ) -> Result<(), BackupError> {
+        let cluster = &*effective.cluster;
+        let identity = ClusterIdentity {
+            name: cluster.name_any(),
+            namespace: cluster.namespace().unwrap_or_default(),
+            uid: cluster.uid().unwrap_or_default(),
+            domain: domain_from_status(cluster).unwrap_or(&self.domain).to_owned(),
+            secure_peers: false,
+            volumes: None,
+        };
+        let spare = self.keep_backup_under_test_args(cluster, &identity).await?;
+        let backups = self.namespaced_api(&identity.namespace);
+        let preflight = arguments::restore_preflight_args(backup, &backups).await;
+        let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
+        let members = cluster.status.iter().flat_map(|it| &it.members);
+        let size = members.filter_map(|it| it.db_size).max();
+        let source = BackupPodInputs {
+            image: self.image.as_deref().unwrap_or_default(),
+            variables: &self.variables,
+            cluster: &identity,
+            member: identity.ordinal_of_name(&attempt.member).unwrap_or_default(),
+            store: &attempt.store,
+            template: &cluster.spec.pod_template,
+            resources: &with_snapshot_storage(&cluster.spec.resources, size),
+            tls: serves_tls(cluster).then(|| identity.tls_secret_name()),
+            more: [arguments::optional_backup_args(backup, effective, attempt), spare, preflight]
+                .concat(),
+        };
+        let mut pod = backup_pod(backup, attempt.number, &source);
+        recovery_guard::annotate_recovery_count(&mut pod, cluster);
+        if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
+            let options = cluster.spec.backup.as_ref();
+            mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
+            if let Ok(desired) = validate(cluster, &identity.domain) {
+                add_etcdutl_check_container(&mut pod, &desired.image);
+            }
+        }
+        let pod = with_pull_policy(pod, self.pull_policy.as_deref());
+        let pods = self.namespaced_api(&identity.namespace);
+        let made = create_agent_pod(&pods, pod, &cluster.spec.resources).await;
+        if made.map_err(wrap_kube_error("create the backup pod"))? {
+            let (namespace, member) = (identity.namespace, &attempt.member);
+            let pod = backup_pod_name(&backup.name_any(), attempt.number);
+            info!(namespace, pod, member, "backing up");
+        }
+        Ok(())
+    }
+
+    /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
+    /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
+    async fn keep_backup_under_test_args(
+        &self,
+        cluster: &EtcdCluster,
+        identity: &ClusterIdentity,
+    ) -> Result<Vec<String>, BackupError> {
+        if cluster.spec.backup.as_ref().is_none_or(|it| it.drill.is_none()) {
+            return Ok(Vec::new());
+        }
+        let clusters: Api<EtcdCluster> = self.namespaced_api(&identity.namespace);
+        let drill = clusters.get_opt(&identity.drill_cluster_name()).await;
+        let drill =
+            drill.map_err(wrap_kube_error("read the EtcdCluster of the drill (restore test)"))?;
+        let drill = drill.and_then(|it| DrillCluster::from_cluster(&it, identity));
+        Ok(drill.map(|it| vec!["--spare".to_owned(), it.backup]).unwrap_or_default())
+    }
+
+    pub(super) async fn delete_pod(
+        &self,
+        namespace: &str,
+        pod: &AgentPod,
+    ) -> Result<(), BackupError> {
+        let uid = Some(pod.uid.clone());
+        let deleted = delete_by_uid::<Pod>(&self.namespaced_api(namespace), &pod.name, uid).await;
+        deleted.map_err(wrap_kube_error("delete the backup pod"))
+    }
+}
+
+/// Returns the two possible pod names for a backup attempt: in the current format and in the legacy format.
+fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
+    let name = backup.name_any();
+    [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
+}
+
+fn serves_tls(cluster: &EtcdCluster) -> bool {
+    cluster.status.iter().flat_map(|it| &it.endpoints).any(|url| url.starts_with("https://"))
+}
