@@ -103,7 +103,7 @@ impl Expression {
             convert(&it).ok_or_else(|| {
                 format!(
                     "the CEL expression must return {expected_type}, but \
-                                                returned a value of type {actual}"
+                     returned a value of type {actual}"
                 )
             })
         });

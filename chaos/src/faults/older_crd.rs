@@ -115,7 +115,7 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
         "fault",
         format!(
             "applying the older revision {revision} of \
-                                                      the EtcdCluster CRD"
+             the EtcdCluster CRD"
         ),
     );
     apply_crd(&fault.world.kube(), &older).await

@@ -35,8 +35,7 @@ pub fn check_watch_delivery(
         Some(_) if received.since.is_none() => findings.undecided.push(UndecidedCheck {
             invariant: RULE_NAME,
             at: now,
-            why: "watch delivery could not be checked: the test client never completed its first \
-                  read, so its watch never started"
+            why: "the watching client never completed its first read, so its watch never started"
                 .to_owned(),
         }),
         Some(put) => findings.violations.extend(find_undelivered_write(

@@ -92,7 +92,7 @@ fn belongs_to_cluster(target: CallTarget<'_>, cluster: &str) -> bool {
 /// Whether restarting `pod` is routine maintenance that can wait. All of these must hold:
 ///
 /// - Every member is ready.
-/// - The user has not requested the restart with the restart or fencing annotation.
+/// - The user has neither fenced the pod nor asked for its restart.
 /// - No repair, such as replacing a deleted TLS Secret, requires restarts.
 fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
     let pods = api.list(&PODS, Some(NAMESPACE));

@@ -43,7 +43,8 @@ impl SearchBudget {
 }
 
 /// Checks that the history is linearizable, with the default limit on search effort. If the search for a key hits that
-/// limit, the key is reported as a violation. Use [`check_operations_with_budget`] to have such keys reported as undecided instead.
+/// limit, the key is reported as a violation. Use [`check_operations_with_budget`] to have such keys reported as
+/// undecided instead.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     check_operations_with_budget(&history.operations(), SearchBudget::default()).into_violations()

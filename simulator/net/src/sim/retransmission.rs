@@ -26,8 +26,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Schedules the retransmission of a packet that a partition blocked, and returns the retransmission time. The
-    /// packet's connection stalls until that time.
+    /// Schedules the retransmission of a packet that a partition held from `blocked_at` until `now`, and returns the
+    /// retransmission time. The packet's connection stalls until that time.
     ///
     /// Returns `None` for packets that are never retransmitted: pure ACKs and non-TCP packets.
     pub(super) fn schedule_retransmit(

@@ -1,4 +1,4 @@
-//! Tracks which [`Boot`] each tokio task belongs to. A boot is one run of a host, from its start until it is killed.
+//! Tracks which boot each tokio task belongs to. A boot is one run of a host, from its start until it is killed.
 //! The network uses this to assign each connection to a boot, and to count tasks that outlive their boot.
 //!
 //! A new task belongs to the same boot as the task that spawned it. The tracking uses tokio's task hooks, so it also
@@ -47,7 +47,7 @@ struct TrackerState {
 pub(super) struct TaskTracker(Arc<Mutex<TrackerState>>);
 
 impl TaskTracker {
-    /// Returns the [`Boot`] (one run of a host) that the current task belongs to, or `None` for a task without a host.
+    /// Returns the boot (one run of a host) that the current task belongs to, or `None` for a task without a host.
     pub(super) fn current_boot(&self) -> Option<HostBootId> {
         self.0.lock().current
     }
@@ -61,7 +61,7 @@ impl TaskTracker {
         result
     }
 
-    /// Returns the owner of each unfinished task, in no particular order. An owner is a [`Boot`]: one run of a host,
+    /// Returns the owner of each unfinished task, in no particular order. An owner is a boot: one run of a host,
     /// from its start until it is killed.
     pub(super) fn owners_of_live_tasks(&self) -> Vec<HostBootId> {
         self.0.lock().tasks.values().copied().collect()
