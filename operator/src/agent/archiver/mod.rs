@@ -205,9 +205,9 @@ impl LogArchiver<'_> {
 
     /// Counts a failed connection to etcd.
     ///
-    /// After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, the cluster may need recovery. The operator must then know
-    /// whether the backup store or a surviving member has newer data. So the store's highest restorable revision is
-    /// published as a metric.
+    /// After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, the cluster may need recovery. The operator
+    /// must then know whether the backup store or a surviving member has newer data. So the store's highest restorable
+    /// revision is published as a metric.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == CONNECTION_FAILURES_INDICATING_OUTAGE {
