@@ -116,8 +116,9 @@ fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Looks for log files that cannot be restored because none of `backups` has their `RevisionHistoryId`. Considers only files
-/// that are newer than every backup. Returns the highest revision in those files, or `None` if there are none.
+/// Looks for log files that cannot be restored because none of `backups` has their `RevisionHistoryId`. Considers
+/// only files that are newer than every backup. Returns the highest revision in those files, or `None` if there are
+/// none.
 fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));
