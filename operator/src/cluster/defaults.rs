@@ -46,7 +46,8 @@ impl EtcdOptionDefaults {
         }
     }
 
-    /// Parses a name from [`Self::to_annotation_value`]. An unknown name, as from a later release, means the newest defaults.
+    /// Parses a name from [`Self::to_annotation_value`]. An unknown name, as from a later release, means the newest
+    /// defaults.
     #[must_use]
     pub fn from_annotation_value(name: &str) -> Self {
         let known = [Self::Lasting, Self::Joined];

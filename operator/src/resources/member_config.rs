@@ -134,13 +134,15 @@ pub fn with_startup_blocked(file: &str) -> String {
     format!("{}{FENCING_CONFIG_LINE}\n", with_startup_unblocked(file))
 }
 
-/// Undoes [`with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start again.
+/// Undoes [`with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start
+/// again.
 #[must_use]
 pub fn with_startup_unblocked(file: &str) -> String {
     file.replace(&format!("{FENCING_CONFIG_LINE}\n"), "")
 }
 
-/// Whether an etcd config `file` has the invalid line that [`with_startup_blocked`] adds to keep a member from starting.
+/// Whether an etcd config `file` has the invalid line that [`with_startup_blocked`] adds to keep a member from
+/// starting.
 #[must_use]
 pub fn is_fenced(file: &str) -> bool {
     file.lines().any(|line| line == FENCING_CONFIG_LINE)

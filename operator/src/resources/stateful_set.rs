@@ -85,8 +85,8 @@ pub(crate) fn restore_completed_patch(
     annotation_patch(uid, resource_version, annotations)
 }
 
-/// The value of [`RESTORED_BACKUP_NAME_ANNOTATION`] that marks the restored data as discarded. No backup has this name, so no later
-/// restore mistakes the data for its own.
+/// The value of [`RESTORED_BACKUP_NAME_ANNOTATION`] that marks the restored data as discarded. No backup has this
+/// name, so no later restore mistakes the data for its own.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.

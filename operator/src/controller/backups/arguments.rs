@@ -33,7 +33,7 @@ pub(super) fn optional_backup_args(
 }
 
 /// Returns `--keep` with the retention policy, which makes the backup pod delete expired backups. Returns nothing for
-/// an on-demand backup, or if the cluster's backup settings are invalid.
+/// an on-demand backup, or if the cluster has invalid backup settings or no valid spec to fall back to.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =

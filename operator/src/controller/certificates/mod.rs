@@ -317,7 +317,7 @@ impl CertificateReconciler<'_> {
         Ok((certificates, self.stability(settled, &next, &target, policy)))
     }
 
-    /// Decides how long the certificates stay valid without another reconcile.
+    /// Decides how soon the certificates need another reconcile.
     fn stability(
         &self,
         is_settled: bool,

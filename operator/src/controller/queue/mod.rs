@@ -60,7 +60,7 @@ impl WorkQueue {
     }
 
     /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. See
-    /// [`FairQueue::effective_fleet_size`].
+    /// [`FairQueue::cluster_count_for_poll_interval`].
     pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
         self.lock().cluster_count_for_poll_interval(namespace)
     }
