@@ -50,7 +50,7 @@ use crate::{
     resources::{
         FIELD_MANAGER,
         backup::{
-            agent_pod::{BACKUP_LABEL, backup_pod_name, legacy_backup_pod_name},
+            agent_pod::BACKUP_LABEL,
             archiver_pod::archiver_backup_name_prefix,
         },
     },
