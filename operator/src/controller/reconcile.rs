@@ -127,7 +127,7 @@ async fn report_invalid_spec(
     context: &ReconcileContext,
     invalid: &InvalidSpec,
 ) -> Result<Requeue, ReconcileFailed> {
-    let before = cluster.status.clone().unwrap_or_default();
+    let before = context.memory.status_at_reconcile_start(cluster);
     let mut status = report::invalid_spec_status(&before, invalid, context.backend.clock.now());
     // GitOps health checks show a condition only once the status has caught up with the spec.
     status.observed_generation = cluster.metadata.generation;
@@ -135,7 +135,8 @@ async fn report_invalid_spec(
         condition.observed_generation = cluster.metadata.generation;
     }
     if status != before {
-        apply_status(context, cluster, &status).await.map_err(ReconcileFailed::Status)?;
+        apply_status(context, cluster, &before, &status).await.map_err(ReconcileFailed::Status)?;
+        context.memory.record_status_write(cluster, status);
     }
     Ok(match invalid {
         InvalidSpec::CertificateAwaited(_) => Requeue::After(CERTIFICATE_POLL_INTERVAL),

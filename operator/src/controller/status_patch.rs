@@ -97,40 +97,59 @@ pub(super) fn drop_fields_unknown_to_crd(
 
 pub(super) const UNKNOWN_FIELD_ERROR_TEXT: &str = "field not declared in schema";
 
+/// Writes `status`, which was computed from `previous`. Fails with a conflict if the API server has another status than
+/// `previous`, because the write would then erase newer facts, such as the cluster ID.
 pub(super) async fn apply_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
+    previous: &EtcdClusterStatus,
     status: &EtcdClusterStatus,
 ) -> Result<(), kube::Error> {
-    let seen = ObjectRef::from_obj(cluster);
-    let cached = context.clusters.get(&seen).filter(|it| it.metadata.uid == cluster.metadata.uid);
-    let cached = cached.and_then(|it| it.resource_version());
-    let version =
-        context.memory.recent_resource_version(cluster).or(cached).or(cluster.resource_version());
-    match apply_status_at_version(context, cluster, status, version).await {
-        Err(kube::Error::Api(answer)) if answer.code == 409 => {}
-        written => return written,
+    if let Some(version) = known_version_with_status(context, cluster, previous) {
+        match apply_status_at_version(context, cluster, status, Some(version)).await {
+            Err(kube::Error::Api(answer)) if answer.code == 409 => {}
+            written => return written,
+        }
     }
+    let Some(live) = read_live_cluster(context, cluster).await? else { return Ok(()) };
+    if !has_status(&live, previous) {
+        let message =
+            format!("another writer changed the status of EtcdCluster {}", cluster.name_any());
+        return Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()));
+    }
+    // A second conflict is left to the next reconcile.
+    apply_status_at_version(context, cluster, status, live.resource_version()).await
+}
+
+/// Returns a `resourceVersion` at which `cluster` had `status`, from a recent API response or from the cache.
+fn known_version_with_status(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+    status: &EtcdClusterStatus,
+) -> Option<String> {
+    if context.memory.recent_live_status(cluster).as_ref() == Some(status) {
+        return context.memory.recent_resource_version(cluster);
+    }
+    let cached = context.clusters.get(&ObjectRef::from_obj(cluster));
+    cached
+        .filter(|it| it.metadata.uid == cluster.metadata.uid && has_status(it, status))?
+        .resource_version()
+}
+
+fn has_status(cluster: &EtcdCluster, status: &EtcdClusterStatus) -> bool {
+    cluster.status.as_ref().unwrap_or(&EtcdClusterStatus::default()) == status
+}
+
+/// Reads `cluster` from the API server and remembers the response. Returns `None` if the cluster has been deleted.
+pub(super) async fn read_live_cluster(
+    context: &ReconcileContext,
+    cluster: &EtcdCluster,
+) -> Result<Option<EtcdCluster>, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let clusters: Api<EtcdCluster> = Api::namespaced(context.backend.kube.clone(), &namespace);
     let live = clusters.get_opt(&cluster.name_any()).await?;
-    match live.filter(|live| live.metadata.uid == cluster.metadata.uid) {
-        // Another operator has written a newer status, so this observation is stale.
-        Some(live)
-            if live.status.clone().unwrap_or_default()
-                != context.memory.status_at_reconcile_start(cluster) =>
-        {
-            context.memory.record_live_cluster(&live);
-            let message =
-                format!("another writer changed the status of EtcdCluster {}", cluster.name_any());
-            Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()))
-        }
-        // Retry once. A second conflict is left to the next reconcile.
-        Some(live) => {
-            apply_status_at_version(context, cluster, status, live.resource_version()).await
-        }
-        None => Ok(()),
-    }
+    let live = live.filter(|live| live.metadata.uid == cluster.metadata.uid);
+    Ok(live.inspect(|live| context.memory.record_live_cluster(live)))
 }
 
 /// Writes the status, failing with a conflict unless the cluster's `resourceVersion` is `version`.

@@ -8,16 +8,26 @@
 use super::{
     ReconcileFailed, events,
     reconcile_state::ReconcileRound,
-    status_patch::{apply_status, drop_fields_unknown_to_crd},
+    status_patch::{apply_status, drop_fields_unknown_to_crd, read_live_cluster},
 };
 use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 
 impl ReconcileRound<'_> {
-    /// Replaces a stale cached status with the one recently read from the API server, and returns whether it did. The
+    /// Replaces a stale cached status with the current one from the API server, and returns whether it did. The
     /// cache may be stale after an operator restart, for example.
     pub(super) async fn reload_status_if_stale(&mut self) -> bool {
         let context = self.context;
-        let live = context.memory.recent_live_status(self.cluster);
+        if context
+            .memory
+            .recent_live_status(self.cluster)
+            .is_none_or(|it| it == self.progress.written)
+        {
+            return false;
+        }
+        // The remembered response may be the older of the two, for example if the reply to a status write was lost.
+        // If this read fails, `apply_status` still refuses to overwrite a newer status.
+        let live = read_live_cluster(context, self.cluster).await.ok().flatten();
+        let live = live.map(|it| it.status.unwrap_or_default());
         let Some(live) = live.filter(|live| *live != self.progress.written) else { return false };
         self.progress.written = live;
         // The pod cache is probably stale too.
@@ -30,7 +40,7 @@ impl ReconcileRound<'_> {
         &mut self,
         status: EtcdClusterStatus,
     ) -> Result<(), ReconcileFailed> {
-        let written = apply_status(self.context, self.cluster, &status);
+        let written = apply_status(self.context, self.cluster, &self.progress.written, &status);
         written.await.map_err(|error| match error {
             kube::Error::Api(answer) if answer.code == 409 => {
                 ReconcileFailed::ChangedMeanwhile("the status".to_owned())

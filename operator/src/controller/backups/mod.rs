@@ -49,10 +49,7 @@ use crate::{
     },
     resources::{
         FIELD_MANAGER,
-        backup::{
-            agent_pod::BACKUP_LABEL,
-            archiver_pod::archiver_backup_name_prefix,
-        },
+        backup::{agent_pod::BACKUP_LABEL, archiver_pod::archiver_backup_name_prefix},
     },
     validate::spec_for_backups,
 };
