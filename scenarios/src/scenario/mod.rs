@@ -165,8 +165,6 @@ pub enum Expectation {
     BackupReadable,
     /// Since the step began, no gap between acknowledged writes has exceeded `longest`.
     NoStall { longest: Span },
-    /// At most this many client requests failed in the current step.
-    FailedRequests { most: u32 },
     /// Every write that was acknowledged so far can be read back.
     WritesReadable,
     /// All members have the same keys and revision history.
@@ -177,6 +175,8 @@ pub enum Expectation {
     NoViolation,
     /// A check at the end of an unscripted (randomly generated) scenario. It must pass whatever actions came before.
     Oracle { oracle: Oracle, within: Span },
+    /// At most this many client requests failed in the current step.
+    FailedRequests { most: u32 },
 }
 
 impl Expectation {
