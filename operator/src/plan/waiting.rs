@@ -147,7 +147,7 @@ pub enum Waiting {
     /// The API server rejected a write that the spec requires.
     KubernetesRefuses { what: String, why: String },
     /// A rollout waits for the removal of the external `members`, whose minor version differs from the spec's.
-    /// `command` approves that removal, and is `None` if a removal is already approved.
+    /// `command` approves that removal, and is set only during a join that has no approval yet.
     RemovalBeforeRollout { members: String, command: Option<String> },
 }
 
@@ -325,11 +325,11 @@ impl Waiting {
                 "RollingOut",
                 Step,
                 message!(
-                    "the rollout waits until the external members ({members}) are removed, because \
-                     their minor version differs from spec.version{}",
+                    "the rollout is blocked, because the external members ({members}) run another \
+                     minor version than spec.version. To continue, make the versions match{}",
                     format_if_present(command, |command| format!(
-                        ". Point clients at this cluster, make sure that the external members will \
-                         not be restarted, then remove them: {command}"
+                        ". Or point clients at this cluster, make sure that the external members \
+                         will not be restarted, and remove them: {command}"
                     ))
                 ),
             ),

@@ -183,7 +183,7 @@ fn a_pod_on_a_deleted_pvc_does_not_get_the_image_of_an_upgrade_that_waits() {
 /// Builds a cluster that has joined an external 3.5 member, and whose spec asks for 3.6.
 fn upgraded_during_a_join() -> (Desired, Observed) {
     let (mut desired, mut observed) =
-        with_pending_edit(&format!("{HEALTHY_CLUSTER}\n other etcd0 voter"));
+        with_pending_edit(&format!("{HEALTHY_CLUSTER}\n guest\n other etcd0 voter"));
     (desired.version, desired.maintenance) = ("3.6.16".parse().expect("a version"), None);
     observed.status.members.iter_mut().for_each(|it| it.version = Some("3.5.26".to_owned()));
     (desired, observed)
@@ -215,4 +215,23 @@ fn a_rollout_that_waits_for_external_members_says_how_to_remove_them() {
     let waiting = plan.waiting.expect("a reason");
     assert_eq!(waiting.reason(), "RollingOut");
     assert!(waiting.to_string().contains("remove-members=5f3e1c00/e0"), "{waiting}");
+}
+
+#[test]
+fn a_cluster_that_migrates_away_is_not_told_to_remove_its_destination() {
+    let (desired, mut observed) = upgraded_during_a_join();
+    observed.status.guest = false;
+    let plan = plan(&desired, &observed, NOW);
+    assert_eq!(plan.approvals, []);
+    assert_eq!(plan.waiting.expect("a reason").reason(), "RollingOut");
+}
+
+#[test]
+fn the_backup_before_an_upgrade_waits_until_the_external_members_have_left() {
+    let (desired, mut observed) = upgraded_during_a_join();
+    let before_upgrade = Some("demo-to-3-6".to_owned());
+    observed.backups = Some(BackupsView { before_upgrade, ..BackupsView::default() });
+    assert_eq!(plan(&desired, &observed, NOW).tasks, []);
+    observed.others.answers.clear();
+    assert_eq!(plan(&desired, &observed, NOW).tasks.len(), 1);
 }

@@ -8,7 +8,9 @@ mod archiver;
 use jiff::Timestamp;
 
 use super::{
-    BackupReason, Plan, Task, Waiting, membership::removal_backup, must_defer_maintenance,
+    BackupReason, Plan, Task, Waiting,
+    membership::{external_members::runs_other_minor_version, removal_backup},
+    must_defer_maintenance,
     restore::lost_data,
 };
 use crate::{
@@ -35,14 +37,17 @@ pub(super) fn backup_tasks(
     let is_recorded =
         || super::restore::request::current_restore_request_status(observed).is_some();
     let is_pinned = is_restoring || has_source && (!is_blocked || is_recorded());
-    let is_deferred = || must_defer_maintenance(desired, observed, now);
+    let is_deferred = || {
+        must_defer_maintenance(desired, observed, now)
+            || runs_other_minor_version(desired, observed)
+    };
     let all = [
         restore_test_task(desired, observed, plan, now),
         stop_restore_task(observed),
         discard_restored_data_task(desired, observed),
         pre_restore_backup(desired, observed, plan),
         removal_backup::backup_task(desired, observed),
-        // A pre-upgrade backup taken now would be stale when the maintenance window opens.
+        // A pre-upgrade backup taken now would be stale by the time the upgrade may start.
         backups.filter(|_| !is_deferred()).and_then(pre_upgrade_backup),
         backups.filter(|_| !is_pinned).and_then(|it| scheduled_backup(desired, it, now)),
         archiver::archiver_task(desired, observed, is_restoring, now),

@@ -130,7 +130,8 @@ pub(in crate::plan) fn wait_if_minor_version_differs(cluster: &Cluster<'_>) -> O
         !cluster.others.is_empty() && runs_other_minor_version(cluster.desired, cluster.observed);
     is_blocked.then(|| Waiting::RemovalBeforeRollout {
         members: external_member_names(cluster),
-        command: (!is_any_removal_approved(cluster))
+        // Unless this cluster joined them, the external members may be the destination of a migration.
+        command: (cluster.observed.status.guest && !is_any_removal_approved(cluster))
             .then(|| removal_command(cluster, &cluster.others)),
     })
 }

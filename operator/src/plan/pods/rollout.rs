@@ -193,13 +193,13 @@ pub(in crate::plan) fn restart_next_outdated_member(
         .map_or_else(|| wait("another voter can take over leadership".to_owned()), RuleOutcome::Act)
 }
 
-/// Returns why a rollout cannot start: the maintenance window is closed, or external members must be removed first.
+/// Returns why a rollout cannot start: external members must be removed first, or the maintenance window is closed.
 fn wait_before_rollout(cluster: &Cluster<'_>, now: Timestamp) -> Option<Waiting> {
     let what = describe_rollout(
         template::current_and_desired_versions(cluster.desired, cluster.observed).as_ref(),
     );
-    maintenance::wait_for_window(cluster.desired, cluster.observed, now, what)
-        .or_else(|| external_members::wait_if_minor_version_differs(cluster))
+    external_members::wait_if_minor_version_differs(cluster)
+        .or_else(|| maintenance::wait_for_window(cluster.desired, cluster.observed, now, what))
 }
 
 pub(crate) fn is_rendered_by_newer_operator(observed: &Observed) -> bool {
