@@ -182,7 +182,7 @@ mod tests {
     use super::*;
     use crate::report::{log_capture::LoggedPlans, run::RunOutcomeWithTrace};
 
-    /// Builds a `OperatorActivityLog` from `(second, plan, destructive call)` observations.
+    /// Builds an `OperatorActivityLog` from `(second, plan, destructive call)` observations.
     fn context_from(observations: &[(u64, LoggedPlan, Option<&str>)]) -> OperatorActivityLog {
         let mut context = OperatorActivityLog::for_cluster("demo");
         for (second, plan, call) in observations {

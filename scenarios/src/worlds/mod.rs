@@ -160,7 +160,7 @@ pub fn prepare_with_operator(
     _etcd_path: Option<&Path>,
     _adapter: &Arc<Adapter>,
     _operator_commands: (&str, Option<&str>),
-) -> Result<PrepareOutcome, WorldSetupError> {
+) -> Result<WorldSetupOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "running the operator as a local process requires Linux namespaces. On this system, deploy \
          the operator to a Kubernetes cluster and test it with `--world kube`"
@@ -169,7 +169,7 @@ pub fn prepare_with_operator(
 }
 
 #[cfg(not(target_os = "linux"))]
-fn prepare_process(_etcd_path: Option<&Path>) -> Result<PrepareOutcome, WorldSetupError> {
+fn prepare_process(_etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "`--world process` requires Linux namespaces. On this system, use `--world sim` or `--world \
          kube`"

@@ -238,6 +238,7 @@ mod tests {
         }))
         .expect("a pod");
         assert_eq!((namespaced_name(&pod), restart_count(&pod)), ("sys/op-1".to_owned(), 2));
-        assert_eq!(describe_last_termination(&pod), ": exit code 137, OOMKilled");
+        let expected = ". Its container exited with code 137 (OOMKilled)";
+        assert_eq!(describe_last_termination(&pod), expected);
     }
 }
