@@ -1,4 +1,4 @@
-//! Requires a complete backup before the external members (those that this operator does not run) are removed.
+//! Requires a complete backup before the original (external) members of a joined cluster are removed.
 //!
 //! Invariants: only a backup taken after the user approved the removal counts. To ensure this, the status first records
 //! when the operator saw the approval. The backup is then created with that time in its name.

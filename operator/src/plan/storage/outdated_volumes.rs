@@ -11,7 +11,8 @@ use crate::{
     validate::Desired,
 };
 
-/// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See [`PVC_REPLACEMENT_ALLOWED_ANNOTATION`].
+/// Whether the operator may replace PVCs to apply a new StorageClass or a smaller size. See
+/// [`PVC_REPLACEMENT_ALLOWED_ANNOTATION`].
 fn is_replacement_allowed(desired: &Desired) -> bool {
     desired.claims.annotations.contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
 }
