@@ -92,5 +92,5 @@ fn a_wrong_crate_root_changes_no_file_and_a_repeated_path_counts_once() {
     assert_eq!(fs::read_to_string(&file).expect("the source"), PROGRAM);
     assert!(run_mutation(path, &format!("{INSTRUMENT_ARGS} ./main.rs ."), "").status.success());
     let report = run_mutation(path, "report", "").stdout;
-    assert!(String::from_utf8_lossy(&report).contains("4 of 4 mutants"));
+    assert!(String::from_utf8_lossy(&report).contains("4 of 4 possible mutants"));
 }

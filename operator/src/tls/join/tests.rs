@@ -62,8 +62,8 @@ fn a_defective_secret_is_rejected_with_the_key_to_fix() {
     let other = ClusterCas::new("company", now()).expect("CAs").peers.current;
     let cases: [(&[(&str, &str)], &str); 5] = [
         (&[("etcd-root-password", "sesame")], "username and password"),
-        (&[("password", "sesame")], "add username"),
-        (&[("tls.crt", &ca.certificate), ("tls.key", &ca.key)], "add ca.crt"),
+        (&[("password", "sesame")], "no username"),
+        (&[("tls.crt", &ca.certificate), ("tls.key", &ca.key)], "no ca.crt"),
         (&[("ca.crt", "sesame")], "ca.crt that is not"),
         (&[("peer-ca.crt", &ca.certificate), ("peer-ca.key", &other.key)], "peer-ca.key that"),
     ];
