@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "34"
+    etcd.etcd.io/crd-revision: "35"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -142,7 +142,7 @@ spec:
                       checksums:
                         description: |-
                           Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                          Amazon's endpoints; some other stores reject it. true or false.
+                          Amazon's endpoints; some other stores reject it. Either true or false.
                         nullable: true
                         type: boolean
                       credentialsSecretRef:
@@ -164,12 +164,14 @@ spec:
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
-                          set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
+                          Whether to use path-style URLs (HOST/BUCKET) instead of virtual-hosted URLs (BUCKET.HOST). Defaults to true if
+                          `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs. Either true or false.
                         nullable: true
                         type: boolean
                       kmsKeyId:
-                        description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
+                        description: >-
+                          ID or ARN of the KMS key to encrypt with. If set, `serverSideEncryption`
+                          defaults to aws:kms. A string.
                         nullable: true
                         type: string
                       prefix:
@@ -177,9 +179,9 @@ spec:
                         nullable: true
                         type: string
                       region:
-                        description: >-
-                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
-                          require it. A string.
+                        description: |-
+                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
+                          does. A string.
                         nullable: true
                         type: string
                       serverSideEncryption:
@@ -416,12 +418,14 @@ spec:
                         type: string
                       forcePathStyle:
                         description: |-
-                          Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
-                          set. If `endpoint` is unset and the bucket name contains a dot, the path is always used.
+                          Whether to use path-style URLs (HOST/BUCKET) instead of virtual-hosted URLs (BUCKET.HOST). Defaults to true if
+                          `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs.
                         nullable: true
                         type: boolean
                       kmsKeyId:
-                        description: ID or ARN of the KMS key to encrypt with. Implies aws:kms.
+                        description: >-
+                          ID or ARN of the KMS key to encrypt with. If set, `serverSideEncryption`
+                          defaults to aws:kms.
                         nullable: true
                         type: string
                       prefix:
@@ -429,9 +433,9 @@ spec:
                         nullable: true
                         type: string
                       region:
-                        description: >-
-                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
-                          require it.
+                        description: |-
+                          Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
+                          does.
                         nullable: true
                         type: string
                       serverSideEncryption:

@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "34"
+    etcd.etcd.io/crd-revision: "35"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -221,7 +221,7 @@ spec:
                           checksums:
                             description: |-
                               Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                              Amazon's endpoints; some other stores reject it. true or false.
+                              Amazon's endpoints; some other stores reject it. Either true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           credentialsSecretRef:
@@ -241,12 +241,14 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           forcePathStyle:
                             description: |-
-                              Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
-                              set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
+                              Whether to use path-style URLs (HOST/BUCKET) instead of virtual-hosted URLs (BUCKET.HOST). Defaults to true if
+                              `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs. Either true or false.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           kmsKeyId:
-                            description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
+                            description: >-
+                              ID or ARN of the KMS key to encrypt with. If set, `serverSideEncryption`
+                              defaults to aws:kms. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           prefix:
@@ -254,9 +256,9 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           region:
-                            description: >-
-                              Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
-                              require it. A string.
+                            description: |-
+                              Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
+                              does. A string.
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           serverSideEncryption:
@@ -307,10 +309,10 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       secretRef:
                         description: |-
-                          Secret in the same namespace, needed if the running cluster uses TLS or authentication. Requires `spec.tls`. For
-                          the operator's access, provide a client's `ca.crt`, `tls.crt` and `tls.key`, or `username` and `password`, or
-                          both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit `peer-ca.key` if the old members trust
-                          this cluster's peer CA. An object.
+                          Secret with credentials for the running cluster, needed if that cluster uses TLS or authentication. Must be in
+                          the same namespace, and requires `spec.tls`. Provide a client certificate (`ca.crt`, `tls.crt`, `tls.key`), a
+                          login (`username`, `password`), or both. If peers use TLS, add `peer-ca.crt` and `peer-ca.key`. You can omit
+                          `peer-ca.key` if the old members trust this cluster's peer CA. An object.
                         nullable: true
                         properties:
                           name:
@@ -446,7 +448,7 @@ spec:
                               checksums:
                                 description: |-
                                   Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-                                  Amazon's endpoints; some other stores reject it. true or false.
+                                  Amazon's endpoints; some other stores reject it. Either true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               credentialsSecretRef:
@@ -466,12 +468,14 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               forcePathStyle:
                                 description: |-
-                                  Whether to put the bucket name in the URL's path instead of its host name. Defaults to true if `endpoint` is
-                                  set. If `endpoint` is unset and the bucket name contains a dot, the path is always used. true or false.
+                                  Whether to use path-style URLs (HOST/BUCKET) instead of virtual-hosted URLs (BUCKET.HOST). Defaults to true if
+                                  `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs. Either true or false.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               kmsKeyId:
-                                description: ID or ARN of the KMS key to encrypt with. Implies aws:kms. A string.
+                                description: >-
+                                  ID or ARN of the KMS key to encrypt with. If set, `serverSideEncryption`
+                                  defaults to aws:kms. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               prefix:
@@ -479,9 +483,9 @@ spec:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               region:
-                                description: >-
-                                  Region of the bucket. Defaults to us-east-1. Many S3-compatible stores also
-                                  require it. A string.
+                                description: |-
+                                  Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
+                                  does. A string.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               serverSideEncryption:
@@ -513,9 +517,9 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       to:
                         description: |-
-                          Restore target: an etcd revision or, with continuous backup, a time such as 2026-12-20T10:03:00Z. If unset, the
-                          whole backup is restored. If unset and `from` is `latest`, all later writes that continuous backup has stored
-                          are restored too. A string or a number.
+                          The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup. By
+                          default, the whole backup is restored. With `from: latest`, the default also includes all later writes that
+                          continuous backup has stored. A string or a number.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -768,7 +772,7 @@ spec:
                   compactHashCheck:
                     description: |-
                       Whether members compare hashes of their data after each compaction. The operator replaces a member that differs
-                      from the majority. Defaults to true. true or false.
+                      from the majority. Defaults to true. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   electionTimeoutMs:
@@ -1353,7 +1357,7 @@ spec:
                         description: A number.
                         x-kubernetes-preserve-unknown-fields: true
                       runAsNonRoot:
-                        description: true or false.
+                        description: Either true or false.
                         x-kubernetes-preserve-unknown-fields: true
                       runAsUser:
                         description: A number.
@@ -1418,7 +1422,7 @@ spec:
                             description: A string.
                             x-kubernetes-preserve-unknown-fields: true
                           hostProcess:
-                            description: true or false.
+                            description: Either true or false.
                             x-kubernetes-preserve-unknown-fields: true
                           runAsUserName:
                             description: A string.
@@ -1582,9 +1586,9 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   size:
                     description: |-
-                      Size of each volume. It can be increased if the StorageClass allows volume expansion. After an increase, members
-                      restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set.
-                      After a decrease, the operator replaces the members one at a time, if the database fits. A string.
+                      Size of each volume. Increasing the size requires a StorageClass that allows volume expansion. Members then
+                      restart one at a time to get a larger database quota, unless spec.options.quotaBackendBytes is set. Decreasing
+                      the size requires that the database still fits. Members are then replaced one at a time. A string.
                     x-kubernetes-preserve-unknown-fields: true
                   storageClassName:
                     description: |-
@@ -1602,7 +1606,7 @@ spec:
                   clientCertificates:
                     description: >-
                       Whether clients must present a certificate. The Secret named in
-                      `status.tls.clientSecretName` contains one. true or false.
+                      `status.tls.clientSecretName` contains one. Either true or false.
                     x-kubernetes-preserve-unknown-fields: true
                   dnsNames:
                     description: >-
@@ -1645,15 +1649,16 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   trustIssuerForClients:
                     description: |-
-                      Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. If
-                      true, any such certificate grants full access, or the permissions of the user named in its common name. Defaults
-                      to false, but to true for existing clusters that already accept these certificates. true or false.
+                      Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. Any
+                      such certificate then grants full access, or the permissions of the user in its common name. Defaults to false.
+                      Existing clusters that already accept these certificates default to true. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   trustJoinedCAForClients:
                     description: |-
-                      Whether members accept client certificates signed by the CA of the cluster that they joined
-                      (`spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so. true or false.
+                      Whether members accept client certificates signed by the CA in `spec.bootstrap.join.secretRef`, which belongs to
+                      the etcd cluster that they joined. If unset, these certificates are accepted, and the `CertificatesValid`
+                      condition mentions this. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1712,7 +1717,7 @@ spec:
                         nullable: true
                         type: boolean
                       scheduled:
-                        description: Time at which the latest restore test (drill) that the operator started was due.
+                        description: Scheduled time of the most recently started restore test (drill).
                         format: date-time
                         nullable: true
                         type: string
@@ -1732,7 +1737,7 @@ spec:
                     nullable: true
                     type: integer
                   scheduled:
-                    description: Time at which the latest scheduled backup that the operator started was due.
+                    description: Scheduled time of the last backup that was started by the cron schedule.
                     format: date-time
                     nullable: true
                     type: string
@@ -1806,28 +1811,29 @@ spec:
                 type: array
               guest:
                 description: |-
-                  True while this cluster's members are part of an etcd cluster that they joined (`spec.bootstrap.join`). Until
-                  the user approves their removal, the original members also hold the data and could continue alone.
+                  Whether the etcd cluster belongs to external members, as it does after `spec.bootstrap.join`. External members
+                  are not run by this EtcdCluster. They hold the data too and could continue alone, until the user approves their
+                  removal.
                 type: boolean
               join:
                 description: Facts about the etcd cluster that this cluster has joined.
                 properties:
                   authentication:
                     description: |-
-                      Whether the joined cluster had etcd authentication enabled. If so, the operator never disables authentication,
-                      and keeps the client certificates that it needs to log in.
+                      Whether authentication was already enabled in the etcd cluster that this cluster joined. If so, the operator
+                      never disables authentication, and keeps the client certificates that it needs to log in.
                     type: boolean
                   removalApprovedAt:
                     description: |-
-                      When the operator saw the approval to remove the external members. They are removed only after a backup newer
-                      than this time is complete. Absent if `spec.backup` is not set.
+                      Time at which the operator saw the user's approval to remove the joined cluster's original members. The operator
+                      removes those members only after a newer backup has completed. Absent if `spec.backup` is not set.
                     format: date-time
                     nullable: true
                     type: string
                   users:
                     description: |-
-                      etcd users that were managed through EtcdUser objects in the joined cluster. The operator does not change such a
-                      user until this cluster has an EtcdUser of the same name.
+                      Names of the etcd users that EtcdUser objects managed in the original cluster, before this cluster joined it.
+                      The operator leaves each user unchanged until an EtcdUser of that name refers to this cluster.
                     items:
                       type: string
                     type: array
@@ -1844,16 +1850,16 @@ spec:
                 nullable: true
                 type: string
               loggedRevision:
-                description: >-
-                  Last etcd revision that continuous backup has stored. Set only while quorum is
-                  lost.
+                description: |-
+                  Last etcd revision that continuous backup has stored. Set only while quorum is lost, so that the backup can be
+                  compared with the surviving members' data.
                 format: int64
                 nullable: true
                 type: integer
               lostAtIndex:
                 description: |-
-                  Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses the index to
-                  tell one outage from the next.
+                  Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses this index as
+                  the ID of the outage.
                 format: int64
                 minimum: 0.0
                 nullable: true
@@ -1898,9 +1904,9 @@ spec:
                       description: Whether the member is a learner, which does not vote.
                       type: boolean
                     learnerSince:
-                      description: >-
-                        When the member became a learner, or last made progress as one. Absent once it
-                        votes.
+                      description: |-
+                        Time at which this learner last made progress. Initially, the time at which the member became a learner. Absent
+                        for a voting member.
                       format: date-time
                       nullable: true
                       type: string
@@ -1944,17 +1950,17 @@ spec:
                   Annotations that the user can set to approve a pending action. The recommended
                   annotation is listed first.
                 items:
-                  description: >-
-                    An annotation that the user can set to approve an action, such as a quorum
-                    recovery, that the operator waits for.
+                  description: |-
+                    An action that is waiting for the user's approval, such as a quorum recovery. The user approves the action by
+                    setting this annotation.
                   properties:
                     annotation:
                       description: Key of the annotation.
                       type: string
                     reason:
                       description: >-
-                        The `reason` of the status condition that explains what this annotation
-                        approves.
+                        Why approval is needed, as a condition reason. The status condition with the
+                        same `reason` explains the action.
                       type: string
                     value:
                       description: >-
@@ -2049,17 +2055,18 @@ spec:
                     nullable: true
                     type: integer
                   time:
-                    description: >-
-                      Time up to which the restored data has every acknowledged write. Absent if the
-                      restore source records no times.
+                    description: |-
+                      Point in time that the data was restored to. Every write acknowledged up to this time is included. Absent if the
+                      restore source has no timestamps.
                     format: date-time
                     nullable: true
                     type: string
                 type: object
               retentionPolicy:
                 description: |-
-                  Whether volumes are kept or deleted when their cluster is deleted. Under either policy, removing a member deletes
-                  its volume (the other members have all committed data), and a quorum recovery keeps the dropped members' volumes.
+                  Whether volumes are kept or deleted when their cluster is deleted. The policy does not apply to single members.
+                  Removing a member deletes its volume, because the other members have all committed data. A quorum recovery keeps the
+                  volumes of the members that it drops.
                 enum:
                 - Retain
                 - Delete
@@ -2070,16 +2077,16 @@ spec:
                 nullable: true
                 type: string
               settledRecoveries:
-                description: >-
-                  Number of quorum recoveries for which the operator has finished retaining the
-                  dropped members' volumes.
+                description: |-
+                  Number of quorum recoveries whose leftover volumes have been protected from deletion. These are the volumes of
+                  the members that a recovery removed.
                 format: int64
                 minimum: 0.0
                 type: integer
               shardLease:
                 description: |-
-                  Lease (NAMESPACE/NAME) of the operator shard that manages the cluster, or `none` while the cluster moves between
-                  shards. Absent if the operator runs without shards.
+                  Lease (NAMESPACE/NAME) that identifies which operator shard manages this cluster. The value is `none` while the
+                  cluster moves between shards. The field is absent if the operator is not sharded.
                 nullable: true
                 type: string
               tls:
@@ -2094,8 +2101,9 @@ spec:
                     type: string
                   notAfter:
                     description: |-
-                      Expiry time of the server certificate. If renewal of a client or peer certificate is overdue, this may be that
-                      certificate's expiry time instead. The operator renews the certificates it issues four months before expiry.
+                      Expiry time of the server certificate. An overdue client or peer certificate may be reported here instead. A
+                      certificate is overdue if it was not renewed on time: the operator renews those that it issues four months
+                      before expiry.
                     format: date-time
                     nullable: true
                     type: string
@@ -2120,17 +2128,21 @@ spec:
                 nullable: true
                 type: string
               volumeSize:
-                description: >-
-                  Requested size of each member's volume. If the sizes differ, this is the
-                  largest.
+                description: |-
+                  Storage size that the members' PersistentVolumeClaims request. If they request different sizes, the largest is
+                  shown.
                 type: string
             type: object
         title: EtcdCluster
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must have 45 characters or fewer: members and services are named after it"
+        - message: >-
+            metadata.name must have 45 characters or fewer, because members and Services
+            are named after the cluster
           rule: size(self.metadata.name) <= 45
-        - message: "metadata.name must begin with a letter and have only lower-case letters, digits and `-`: Services are named after it"
+        - message: >-
+            metadata.name must begin with a letter and have only lower-case letters, digits
+            and `-`, because Services are named after the cluster
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
     served: true
     storage: true

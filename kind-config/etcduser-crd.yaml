@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "34"
+    etcd.etcd.io/crd-revision: "35"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdusers.etcd.etcd.io
@@ -145,11 +145,13 @@ spec:
         title: EtcdUser
         type: object
         x-kubernetes-validations:
-        - message: "metadata.name must have 63 characters or fewer: it is the common name of a certificate"
+        - message: >-
+            metadata.name must have 63 characters or fewer, because it becomes the common
+            name (CN) of the user's certificate
           rule: size(self.metadata.name) <= 63
         - message: >-
-            metadata.name must not be root (reserved for the operator) or client (reserved
-            for the cluster's shared client certificate)
+            metadata.name must not be root or client. These names are reserved for the
+            operator and for the cluster's shared client certificate
           rule: "!(self.metadata.name in ['root', 'client'])"
     served: true
     storage: true
