@@ -158,7 +158,7 @@ fn what_only_the_host_can_do_is_done_by_its_command_or_refused_by_name() {
     let said = text(&refused);
     assert_eq!(refused.status.code(), Some(3), "{said}");
     assert!(
-        said.contains("the command `node-off` in a file and pass it with --commands"),
+        said.contains("the command `node-off` in a YAML file") && said.contains("with --commands"),
         "{said}"
     );
 
