@@ -50,8 +50,9 @@ async fn run_lost_write_detector(
             let swap = async |client: &mut Client| client.txn(compare_and_swap(expected, id)).await;
             match connection.send_request(&*endpoint, swap).await {
                 Ok(response) if response.succeeded() => {
-                    let revision = response.header().map_or(0, |header| header.revision());
-                    ledger.lock().acknowledge(id, revision);
+                    let (revision, cluster_id) =
+                        response.header().map_or((0, 0), |it| (it.revision(), it.cluster_id()));
+                    ledger.lock().acknowledge(id, revision, cluster_id);
                 }
                 Ok(response) => ledger.lock().record_failed_compare(
                     write_id_from_failed_compare(&response),

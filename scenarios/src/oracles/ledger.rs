@@ -39,6 +39,8 @@ pub(crate) struct WriteLedger {
     /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
     last_acknowledged: Option<AcknowledgedWrite>,
+    /// The ID of the etcd cluster that acknowledged `last_acknowledged`.
+    last_cluster_id: u64,
     losses: Vec<WriteLoss>,
 }
 
@@ -49,10 +51,11 @@ impl WriteLedger {
         (self.head, self.writes.len() - 1)
     }
 
-    pub(crate) fn acknowledge(&mut self, id: WriteId, revision: i64) {
+    pub(crate) fn acknowledge(&mut self, id: WriteId, revision: i64, cluster_id: u64) {
         self.writes[id].revision = Some(revision);
         self.head = Some(id);
         self.last_acknowledged = self.acknowledged_write(id);
+        self.last_cluster_id = cluster_id;
     }
 
     /// Records a failed compare-and-swap, and any lost writes that it reveals.
@@ -73,6 +76,13 @@ impl WriteLedger {
 
     pub(crate) fn last_acknowledged(&self) -> Option<AcknowledgedWrite> {
         self.last_acknowledged
+    }
+
+    /// Returns the last acknowledged write if it went to the etcd cluster with this hexadecimal ID. The terminating
+    /// pods of a deleted cluster still accept writes while the status already shows its successor's ID.
+    pub(crate) fn last_acknowledged_by(&self, cluster_id: &str) -> Option<AcknowledgedWrite> {
+        let is_same_cluster = u64::from_str_radix(cluster_id, 16) == Ok(self.last_cluster_id);
+        self.last_acknowledged.filter(|_| is_same_cluster)
     }
 
     pub(crate) fn take_losses(&mut self) -> Vec<WriteLoss> {
@@ -99,7 +109,7 @@ mod tests {
         let mut ledger = WriteLedger::default();
         for revision in 10..13 {
             let (_, id) = ledger.record_write_sent(Duration::ZERO);
-            ledger.acknowledge(id, revision);
+            ledger.acknowledge(id, revision, 0x1f);
         }
         ledger
     }
@@ -117,6 +127,13 @@ mod tests {
     }
 
     #[test]
+    fn a_write_counts_only_for_the_cluster_that_acknowledged_it() {
+        let ledger = three_writes();
+        assert_eq!(ledger.last_acknowledged_by("1f").map(|it| it.revision), Some(12));
+        assert_eq!(ledger.last_acknowledged_by("2e"), None);
+    }
+
+    #[test]
     fn a_write_of_unknown_outcome_may_appear_and_disappear() {
         let mut ledger = three_writes();
         let (_, unknown) = ledger.record_write_sent(Duration::ZERO);
@@ -130,7 +147,7 @@ mod tests {
         losses_after(&mut ledger, Some(0));
         let (expected, id) = ledger.record_write_sent(Duration::ZERO);
         assert_eq!(expected, Some(0));
-        ledger.acknowledge(id, 50);
+        ledger.acknowledge(id, 50, 0x1f);
         assert_eq!(losses_after(&mut ledger, Some(2)), [(1, 50, 50)]);
     }
 }

@@ -140,7 +140,8 @@ pub(crate) struct RecoveryObservation<'a> {
     pub(crate) restore: Option<&'a String>,
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
-    /// Send time of the last acknowledged write in the [`WriteLedger`](super::ledger::WriteLedger).
+    /// Send time of the last acknowledged write in the [`WriteLedger`](super::ledger::WriteLedger). `None` if that
+    /// write went to an etcd cluster other than the one in the status.
     pub(crate) last_write: Option<Duration>,
 }
 

@@ -103,13 +103,16 @@ impl OracleState {
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
         let rejects_restore = self.is_restore_rejected(observed, now);
+        let cluster_id = &lineage.as_ref().unwrap_or(&self.lineage).cluster_id;
+        let last_write =
+            self.ledger.as_ref().and_then(|it| it.lock().last_acknowledged_by(cluster_id));
         self.requests.update_request_states(&RecoveryObservation {
             at: observed.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
             rejects_restore,
-            last_write: self.last_acked_write_sent_at(),
+            last_write: last_write.map(|it| it.sent),
         });
         if let Some(lineage) = lineage {
             self.lineage = lineage;
