@@ -94,7 +94,7 @@ fn backup_blocking_upgrade(
     status: &EtcdClusterStatus,
     latest: Option<&LatestBackup>,
 ) -> Option<String> {
-    let runs: EtcdVersion = status.version.as_ref()?.parse().ok()?;
+    let runs = highest_managed_version(&desired.identity, status)?;
     let downgrade = desired.downgrade.as_ref().map(|it| it.to);
     let target = downgrade.unwrap_or(desired.version);
     let leaves = target.is_later_minor_than(runs) || downgrade.is_some();
@@ -102,6 +102,21 @@ fn backup_blocking_upgrade(
         return None;
     }
     awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
+}
+
+/// Returns the highest etcd version among the members that the operator runs. `status.version` also counts external
+/// members, which the user may upgrade first.
+fn highest_managed_version(
+    identity: &ClusterIdentity,
+    status: &EtcdClusterStatus,
+) -> Option<EtcdVersion> {
+    let (managed, external): (Vec<_>, Vec<_>) =
+        status.members.iter().partition(|it| identity.ordinal_of_name(&it.name).is_some());
+    let versions = managed.iter().filter_map(|it| it.version.as_ref()?.parse().ok());
+    versions
+        .max()
+        .filter(|_| !external.is_empty())
+        .or_else(|| status.version.as_ref()?.parse().ok())
 }
 
 /// Returns the name of the backup that must complete before the cluster moves to etcd version `target`. Returns `None` once
@@ -130,7 +145,25 @@ fn awaited_backup_for_version(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observe::PreUpgradeBackup;
+    use crate::{api::MemberStatus, observe::PreUpgradeBackup};
+
+    #[test]
+    fn an_upgraded_external_member_does_not_count_as_a_started_upgrade() {
+        let member = |(name, version): (&str, &str)| MemberStatus {
+            name: name.to_owned(),
+            version: Some(version.to_owned()),
+            ..MemberStatus::default()
+        };
+        for (upgraded_member, expected) in [("etcd0", "3.5.26"), ("demo-1", "3.6.16")] {
+            let status = EtcdClusterStatus {
+                version: Some("3.6.16".to_owned()),
+                members: [("demo-0", "3.5.26"), (upgraded_member, "3.6.16")].map(member).into(),
+                ..EtcdClusterStatus::default()
+            };
+            let version = highest_managed_version(&ClusterIdentity::example(), &status);
+            assert_eq!(version, expected.parse().ok(), "{upgraded_member}");
+        }
+    }
 
     #[test]
     fn each_upgrade_gets_exactly_one_backup() {
