@@ -157,7 +157,7 @@ impl ReconcileRound<'_> {
         if may_skip || !self.executor().is_spec_current().await? {
             return Ok(true);
         }
-        if self.reload_status_if_stale().await {
+        if self.reload_status_if_stale().await? {
             return Ok(false);
         }
         // A user who sees this status may delete the cluster at once, and a new cluster adopts what the PVCs record.

@@ -113,6 +113,8 @@ pub(super) async fn apply_status(
     }
     let Some(live) = read_live_cluster(context, cluster).await? else { return Ok(()) };
     if !has_status(&live, previous) {
+        // Otherwise, the retry could start from the same remembered status and conflict again.
+        context.memory.record_status_write(cluster, live.status.unwrap_or_default());
         let message =
             format!("another writer changed the status of EtcdCluster {}", cluster.name_any());
         return Err(kube::Error::Api(Status::failure(&message, "Conflict").with_code(409).boxed()));

@@ -15,25 +15,27 @@ use crate::{api::EtcdClusterStatus, observe::list_live_pods, report};
 impl ReconcileRound<'_> {
     /// Replaces a stale cached status with the current one from the API server, and returns whether it did. The
     /// cache may be stale after an operator restart, for example.
-    pub(super) async fn reload_status_if_stale(&mut self) -> bool {
+    pub(super) async fn reload_status_if_stale(&mut self) -> Result<bool, ReconcileFailed> {
         let context = self.context;
         if context
             .memory
             .recent_live_status(self.cluster)
             .is_none_or(|it| it == self.progress.written)
         {
-            return false;
+            return Ok(false);
         }
         // The remembered response may be the older of the two, for example if the reply to a status write was lost.
-        // If this read fails, `apply_status` still refuses to overwrite a newer status.
-        let live = read_live_cluster(context, self.cluster).await.ok().flatten();
+        let live =
+            read_live_cluster(context, self.cluster).await.map_err(ReconcileFailed::Objects)?;
         let live = live.map(|it| it.status.unwrap_or_default());
-        let Some(live) = live.filter(|live| *live != self.progress.written) else { return false };
+        let Some(live) = live.filter(|live| *live != self.progress.written) else {
+            return Ok(false);
+        };
         self.progress.written = live;
         // The pod cache is probably stale too.
         let pods = list_live_pods(&context.backend.kube, &self.desired.identity).await;
         self.progress.pods = pods.ok();
-        true
+        Ok(true)
     }
 
     pub(super) async fn write_status(
