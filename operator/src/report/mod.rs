@@ -397,15 +397,29 @@ fn is_cluster_settled(
         && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
-/// Returns the highest etcd version among the members. `status.version` stands in for members that do not respond.
+/// Returns the highest etcd version among the members. The status stands in for members that do not respond.
 fn highest_member_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
     let reported: Vec<&String> = reports.map(|report| &report.version).collect();
     let all_answer = !members.is_empty() && reported.len() == members.len();
-    let recorded = observed.status.version.iter().filter(|_| !all_answer);
+    let recorded = recorded_member_versions(observed).into_iter().filter(|_| !all_answer);
     let versions = recorded.chain(reported).filter_map(|text| text.parse::<EtcdVersion>().ok());
     versions.max().map(|version| version.to_string())
+}
+
+/// Returns `status.version`. If an external member has just left, that may be its version, so this returns the recorded
+/// versions of the remaining members instead.
+fn recorded_member_versions(observed: &Observed) -> Vec<&String> {
+    let is_listed = |recorded: &&MemberStatus| {
+        let members = observed.membership.members();
+        members.is_none_or(|all| all.iter().any(|it| format!("{:x}", it.id) == recorded.id))
+    };
+    let (remaining, left): (Vec<_>, Vec<_>) = observed.status.members.iter().partition(is_listed);
+    if left.iter().all(|it| it.endpoints.is_empty()) {
+        return observed.status.version.iter().collect();
+    }
+    remaining.into_iter().filter_map(|it| it.version.as_ref()).collect()
 }
 
 fn compute_phase(

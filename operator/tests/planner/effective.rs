@@ -3,8 +3,10 @@
 use operator::{
     api::{Maintenance, MemberStatus},
     cluster::desired::RestoreSource,
+    execute::ActionOutcome,
     observe::{BackupsView, Observed, PreRestoreBackup, RestoreView},
     plan::{Action, RestartReason, audit::audit, plan},
+    report::compute_status,
     resources::member_config,
     tls::CertificatesState,
     validate::Desired,
@@ -234,4 +236,21 @@ fn the_backup_before_an_upgrade_waits_until_the_external_members_have_left() {
     assert_eq!(plan(&desired, &observed, NOW).tasks, []);
     observed.others.answers.clear();
     assert_eq!(plan(&desired, &observed, NOW).tasks.len(), 1);
+}
+
+#[test]
+fn the_status_forgets_the_version_of_an_external_member_that_has_left() {
+    let (desired, mut observed) =
+        read("want 3 on 3.5.26 bootstrapped\n demo-0 leader\n demo-1 voter\n demo-2 voter down");
+    observed.status.version = Some("3.6.16".to_owned());
+    observed.status.members.push(MemberStatus {
+        name: "etcd0".to_owned(),
+        id: "e0".to_owned(),
+        version: observed.status.version.clone(),
+        endpoints: vec!["http://etcd0.test:2379".to_owned()],
+        ..MemberStatus::default()
+    });
+    let plan = plan(&desired, &observed, NOW);
+    let status = compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
+    assert_eq!(status.version.as_deref(), Some("3.5.26"));
 }
