@@ -357,7 +357,7 @@ fn describe_skipped_checks(
     let notes = [
         (
             is_one_corrupt,
-            "etcd has raised a CORRUPT alarm: one member's data differs from the others'. This \
+            "etcd has raised a CORRUPT alarm: a member's data differs from the others'. This \
              command does not find out which member, because that would require every member to \
              hash all its keys",
         ),

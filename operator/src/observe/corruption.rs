@@ -25,7 +25,7 @@ struct KeyspaceHash {
 }
 
 /// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. The result is cached, and
-/// computed again if it names a member that is no longer a voter.
+/// computed again once all the members that it names have been removed.
 pub(super) async fn check_corruption(
     observed: &Observed,
     dial: &dyn Dial,
@@ -35,12 +35,14 @@ pub(super) async fn check_corruption(
     if !reports.any(MemberStatusResponse::has_any_corrupt_alarm) {
         return CorruptionVerdict::NotAsked;
     }
-    let members = observed.membership.members().unwrap_or_default();
+    // A comparison without the member list would be inconclusive, and its cached result would delay the repair.
+    let Some(members) = observed.membership.members() else { return CorruptionVerdict::NotAsked };
     let voters: Vec<u64> = members.iter().filter(|it| !it.learner).map(|it| it.id).collect();
     match &observed.corruption {
         CorruptionVerdict::Unclear => return CorruptionVerdict::Unclear,
-        CorruptionVerdict::Of(known) if known.iter().all(|id| voters.contains(id)) => {
-            return observed.corruption.clone();
+        CorruptionVerdict::Of(known) if known.iter().any(|id| voters.contains(id)) => {
+            let remaining = voters.into_iter().filter(|id| known.contains(id));
+            return CorruptionVerdict::Of(remaining.collect());
         }
         _ => {}
     }

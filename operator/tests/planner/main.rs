@@ -2,6 +2,7 @@
 
 mod backups;
 mod copies;
+mod corruption;
 mod deleted_claims;
 mod downgrade;
 mod drain;

@@ -12,7 +12,8 @@ use crate::{
     etcd::{MemberStatusResponse, exit_cause::ExitCause},
     observe::{ClaimView, CorruptionVerdict, Observed, PodView},
     plan::{
-        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome, pods::restart,
+        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome,
+        pods::restart, recovery::recover,
     },
     validate::Desired,
 };
@@ -43,6 +44,9 @@ pub(in crate::plan) fn remove_member_with_lost_data(
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
+        if let Some(retain) = retain_outvoted_volume(cluster) {
+            return RuleOutcome::Act(retain);
+        }
         if cluster.observed.leader() == Some(member.id)
             && let Some(handover) = steps::transfer_leadership(cluster, ordinal, member.id)
         {
@@ -54,9 +58,31 @@ pub(in crate::plan) fn remove_member_with_lost_data(
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
 }
 
+/// Returns the managed members whose data differs from the majority's, by ordinal.
+fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
+    let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
+    cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
+}
+
+/// Retains the next volume of a corrupt member if there are several such members. Corruption has then probably spread
+/// through a leader's snapshot. It may have spread to the majority, so that the minority has the only intact data.
+fn retain_outvoted_volume(cluster: &Cluster<'_>) -> Option<Action> {
+    let corrupt = corrupt_ordinals(cluster);
+    if corrupt.len() < 2 {
+        return None;
+    }
+    corrupt.into_iter().find_map(|ordinal| {
+        let claim = cluster.observed.claims.get(&ordinal)?;
+        (claim.bound && claim.kept.is_none()).then(|| recover::retain_volume(ordinal, claim))
+    })
+}
+
 /// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
-/// member that it names was removed, or if no member is corrupt.
+/// member that it names was removed, or if no member is corrupt. It stays while another member is known to be corrupt.
 pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
+    if !corrupt_ordinals(cluster).is_empty() {
+        return RuleOutcome::Settled;
+    }
     let reports = cluster.observed.all_reports();
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
     let members = cluster.members.values().chain(&cluster.others);

@@ -26,8 +26,13 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
 }
 
 /// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy.
+/// A corrupt member does not wait for other corrupt members, because they never become healthy.
 pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
     cluster.gate.check_removal(id)?;
+    let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
+    if is_corrupt(id) && cluster.gate.unhealthy_voters().all(is_corrupt) {
+        return Ok(());
+    }
     cluster.gate.check_restart(id)
 }
 
