@@ -141,7 +141,7 @@ pub(crate) struct RecoveryObservation<'a> {
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
     /// Send time of the last acknowledged write in the [`WriteLedger`](super::ledger::WriteLedger). `None` if that
-    /// write went to an etcd cluster other than the one in the status.
+    /// write went to a cluster that the user has deleted and recreated.
     pub(crate) last_write: Option<Duration>,
 }
 
@@ -167,6 +167,11 @@ impl RecoveryRequests {
     pub(crate) fn has_pending_restore(&self) -> bool {
         let mut restores = self.0.iter().filter(|it| it.kind == RecoveryRequestKind::Restore);
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
+    }
+
+    /// Whether a request refers to the data of an earlier EtcdCluster, which the user has replaced with `cluster`.
+    pub(crate) fn has_request_from_before(&self, cluster: &DataLineage) -> bool {
+        self.0.iter().any(|it| it.lineage_at_request.uid != cluster.uid)
     }
 
     /// Stops requiring the requested restores and recoveries to reach a minimum revision. Called when data is

@@ -54,6 +54,14 @@ impl OracleState {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
+    /// Returns the send time of the last acknowledged write, unless it went to a deleted predecessor of `cluster`.
+    fn last_write_to(&self, cluster: &DataLineage) -> Option<Duration> {
+        if !self.requests.has_request_from_before(cluster) {
+            return self.last_acked_write_sent_at();
+        }
+        Some(self.ledger.as_ref()?.lock().last_acknowledged_by(&cluster.cluster_id)?.sent)
+    }
+
     pub(super) fn record_data_damage(&mut self) {
         self.is_damaged = true;
         self.requests.clear_min_surviving_revisions();
@@ -103,16 +111,14 @@ impl OracleState {
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
         let rejects_restore = self.is_restore_rejected(observed, now);
-        let cluster_id = &lineage.as_ref().unwrap_or(&self.lineage).cluster_id;
-        let last_write =
-            self.ledger.as_ref().and_then(|it| it.lock().last_acknowledged_by(cluster_id));
+        let last_write = self.last_write_to(lineage.as_ref().unwrap_or(&self.lineage));
         self.requests.update_request_states(&RecoveryObservation {
             at: observed.at,
             lineage: lineage.as_ref(),
             is_undisturbed: !has_fault && resource.is_some_and(is_running),
             restore: resource.and_then(|it| it.annotations.get(RESTORE_ANNOTATION)),
             rejects_restore,
-            last_write: last_write.map(|it| it.sent),
+            last_write,
         });
         if let Some(lineage) = lineage {
             self.lineage = lineage;
