@@ -39,6 +39,8 @@ pub struct Observation {
     pub resized: Option<(Duration, u32)>,
     /// The number of in-place restores that the user has requested.
     pub went_back: u32,
+    /// IDs of the former voters that were seen to leave the cluster. Their data may still be on a volume.
+    pub removed_voters: BTreeSet<u64>,
     /// The cluster's EtcdBackups, sorted by name.
     pub backups: Vec<ObservedBackup>,
 }
@@ -252,6 +254,18 @@ impl Observation {
         // Prefer the voters at the time of the call, and fall back to the current ones.
         let voters = call.before.voters.clone().or_else(listed);
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
+    }
+
+    /// Sets `removed_voters` by comparing the membership with that of the `previous` observation.
+    pub fn track_removed_voters(&mut self, previous: &Self) {
+        let mut removed = previous.removed_voters.clone();
+        if let Some((applied, list)) = self.newest_member_list() {
+            // A lagging member's list may lack a voter that was added later.
+            let earlier = previous.newest_member_list().filter(|(index, _)| *index <= applied);
+            removed.extend(earlier.iter().flat_map(|(_, list)| list.voter_ids()));
+            removed.retain(|id| list.members.iter().all(|it| it.id != *id));
+        }
+        self.removed_voters = removed;
     }
 
     /// Returns the applied index and member list of the most up-to-date member that reported a list.

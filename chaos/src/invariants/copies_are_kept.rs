@@ -45,6 +45,10 @@ fn check_enough_data_copies_remain(
     let mut had = record.before.voters_with_data();
     // Members of a cluster that an in-place restore has replaced hold no needed data.
     had.retain(|member| !observed.was_replaced_by_restore(record, *member));
+    // While no member reports the membership, the data of a removed member looks like a voter's.
+    if record.before.voters.is_none() {
+        had.retain(|member| !observed.removed_voters.contains(member));
+    }
     let stay = record.before.volumes.iter().filter(|volume| !volume.going);
     let stay: BTreeSet<u64> = stay.flat_map(|it| &it.data).map(|it| it.member).collect();
     if wanted == 0 && !had.is_disjoint(&stay) {
@@ -145,6 +149,18 @@ mod tests {
         assert!(violation_for(drop(&[3]), data_placement(3, 3, &[1, 2, 3])).is_some());
         // This volume belongs to a removed member.
         assert_eq!(violation_for(drop(&[4]), data_placement(3, 3, &[1, 2, 3, 4])), None);
+    }
+
+    #[test]
+    fn a_removed_voters_volume_is_no_copy_while_the_membership_is_unknown() {
+        let violation_for_deleting = |member| {
+            let before = DataPlacement { voters: None, ..data_placement(3, 3, &[1, 2]) };
+            let mut observed = observation_with_call(DropsVolumes(claim_names(&[member])), before);
+            observed.removed_voters.insert(1);
+            DataCopiesAreKept.judge(&observed)
+        };
+        assert_eq!(violation_for_deleting(1), None);
+        assert!(violation_for_deleting(2).is_some());
     }
 
     #[test]

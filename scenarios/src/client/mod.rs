@@ -194,12 +194,8 @@ impl User {
             asked: true,
             hindered: self.faults.is_operator_impaired(),
             forbidden_acts,
-            destructive_calls: Vec::new(),
-            deleted: None,
-            destroyed: None,
-            resized: None,
-            went_back: 0,
             backups: self.observe_backups(cluster).await?,
+            ..Observation::default()
         };
         if self.world.adapter().is_some() {
             return Ok(adapter_mapping::adapt_observation(observation, endpoint, &addresses));

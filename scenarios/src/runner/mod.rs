@@ -379,6 +379,9 @@ impl ScenarioRun<'_> {
         observed.resized = self.last_resize;
         observed.went_back = self.allowed_cluster_id_changes;
         let split_brains = self.split_brain.hide_split_brain_member_lists(&mut observed);
+        if let Some(previous) = &self.last {
+            observed.track_removed_voters(previous);
+        }
         self.add_changes_to_timeline(&observed, split_brains);
         let databases = observed.member_statuses().map(|member| member.database);
         self.largest_database = databases.fold(self.largest_database, i64::max);
