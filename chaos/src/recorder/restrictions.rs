@@ -121,7 +121,8 @@ fn needs_repair_restarts(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
     let status = &cluster["status"];
     let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";
-    is_recovering || conditions.any(|it| it["reason"] == "NoSpace")
+    // With a pending edit of the pods, a recovery has the phase `Upgrading`, and only the conditions show it.
+    is_recovering || conditions.any(|it| it["reason"] == "NoSpace" || it["reason"] == "Recovering")
 }
 
 /// Whether the TLS Secret that `pod` mounts is missing, or was recreated after the pod was created. The pod then
