@@ -403,8 +403,9 @@ fn highest_member_version(observed: &Observed) -> Option<String> {
     let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
     let reported: Vec<&String> = reports.map(|report| &report.version).collect();
     let all_answer = !members.is_empty() && reported.len() == members.len();
-    let recorded = recorded_member_versions(observed).into_iter().filter(|_| !all_answer);
-    let versions = recorded.chain(reported).filter_map(|text| text.parse::<EtcdVersion>().ok());
+    let recorded = if all_answer { Vec::new() } else { recorded_member_versions(observed) };
+    let versions =
+        recorded.into_iter().chain(reported).filter_map(|text| text.parse::<EtcdVersion>().ok());
     versions.max().map(|version| version.to_string())
 }
 

@@ -2,23 +2,17 @@
 
 use operator::{
     observe::{DroppedMemberDataRetention, Observed},
-    plan::{Action, audit::audit, plan},
+    plan::Action,
     validate::Desired,
 };
 
-use super::sketch::{NOW, read};
+use super::{deleted_claims::audited_action, sketch::read};
 
 /// Builds a cluster with a healthy leader and followers in the given states.
 fn with_followers(states: &[&str]) -> (Desired, Observed) {
     let followers = (1..).zip(states).map(|(ordinal, it)| format!("demo-{ordinal} voter {it}"));
     let (size, followers) = (states.len() + 1, followers.collect::<Vec<_>>().join("\n"));
     read(&format!("want {size} on 3.5.26 bootstrapped\n demo-0 leader\n{followers}"))
-}
-
-fn audited_action(desired: &Desired, observed: &Observed) -> Option<Action> {
-    let plan = plan(desired, observed, NOW);
-    assert_eq!(audit(desired, observed, &plan), []);
-    plan.action
 }
 
 #[test]

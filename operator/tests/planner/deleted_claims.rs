@@ -18,7 +18,7 @@ const THREE_MEMBERS: &str = "want 3 on 3.5.21 bootstrapped
                      demo-1 voter
                      demo-2 voter old";
 
-fn audited_action(desired: &Desired, observed: &Observed) -> Option<Action> {
+pub(super) fn audited_action(desired: &Desired, observed: &Observed) -> Option<Action> {
     let plan = plan(desired, observed, NOW);
     assert_eq!(audit(desired, observed, &plan), []);
     plan.action
