@@ -25,7 +25,7 @@ use super::{
     Observed, PodView, agent_pod_view,
     indexes::{ClaimIndex, ClusterIndexes},
     retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
-    seeds::seed_views,
+    seeds::seed_pod_views,
     unowned, views,
 };
 use crate::{
@@ -140,7 +140,7 @@ impl ObjectCaches {
             earlier: newest.filter(|it| !given && start_empty.map(|it| it.trim()) != Some(&it.uid)),
             still_earlier: earlier.collect(),
             pods: self.member_pods(identity),
-            seeds: seed_views(identity, get_pod),
+            seeds: seed_pod_views(identity, get_pod),
             claims: seen(&live.claims),
             left: left.collect(),
             stateful_set: set.map(|set| views::stateful_set_view(set, identity)),

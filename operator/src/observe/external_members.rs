@@ -140,7 +140,7 @@ impl ExternalMembers {
 
 /// Whether the API server seems to have pruned `status.guest` because the installed CRD is too old to have that field.
 /// The field records that this cluster joined an external one.
-pub(super) fn was_joined_status_field_pruned(
+pub(super) fn is_join_flag_pruned_by_old_crd(
     identity: &ClusterIdentity,
     observed: &Observed,
 ) -> bool {
@@ -422,7 +422,7 @@ mod tests {
                 endpoints: endpoints.to_vec(),
                 ..MemberStatus::default()
             }));
-            was_joined_status_field_pruned(&identity, &observed)
+            is_join_flag_pruned_by_old_crd(&identity, &observed)
         };
         assert!(is_pruned(&["old-0", "old-1", "demo-0"], &[]));
         assert!(!is_pruned(&["old-0", "old-1", "demo-0"], &["http://old:2379".to_owned()]));

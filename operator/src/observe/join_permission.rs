@@ -139,7 +139,7 @@ impl JoinPermissionChecker<'_> {
         }
         let mut owners = BTreeSet::new();
         for url in &self.endpoints {
-            owners.extend(owners_of_service_host(&host_of(url).unwrap_or_default()));
+            owners.extend(clusters_for_service_hostname(&host_of(url).unwrap_or_default()));
         }
         owners.retain(|it: &ClusterKey| it.0 != self.identity.namespace);
         for (namespace, name) in owners {
@@ -161,7 +161,7 @@ impl JoinPermissionChecker<'_> {
             return Err(JoinDenied::PeerNotAllowed);
         }
         let hosts = peer_urls().filter_map(|url| host_of(url));
-        let owners = hosts.filter_map(|host| Some((owner_of_member_host(&host)?, host)));
+        let owners = hosts.filter_map(|host| Some((cluster_for_member_hostname(&host)?, host)));
         let owners: BTreeMap<ClusterKey, String> = owners.collect();
         for (owner, host) in owners.iter().filter(|(it, _)| it.0 != self.identity.namespace) {
             let clusters: Api<EtcdCluster> = Api::namespaced(self.kube.clone(), &owner.0);
@@ -221,7 +221,7 @@ fn host_of(url: &str) -> Option<String> {
 }
 
 /// Returns the EtcdCluster whose member would have this DNS name, which is `NAME-ORDINAL.NAME.NAMESPACE.svc.DOMAIN`.
-fn owner_of_member_host(host: &str) -> Option<ClusterKey> {
+fn cluster_for_member_hostname(host: &str) -> Option<ClusterKey> {
     let labels: Vec<&str> = host.split('.').collect();
     let [pod, name, namespace, "svc", ..] = labels[..] else { return None };
     pod.strip_prefix(name)?.strip_prefix('-')?.parse::<u32>().ok()?;
@@ -230,7 +230,7 @@ fn owner_of_member_host(host: &str) -> Option<ClusterKey> {
 }
 
 /// Returns the EtcdClusters whose client Service, headless Service or member could have this DNS name.
-fn owners_of_service_host(host: &str) -> Vec<ClusterKey> {
+fn clusters_for_service_hostname(host: &str) -> Vec<ClusterKey> {
     let labels: Vec<&str> = host.split('.').collect();
     let (service, namespace) = match labels[..] {
         [service, namespace, "svc", ..]
@@ -259,20 +259,21 @@ mod tests {
             "old-0.old.legacy",
             "old-0.old.legacy.svc",
         ] {
-            assert!(owners_of_service_host(host).contains(&owner), "{host}");
+            assert!(clusters_for_service_hostname(host).contains(&owner), "{host}");
         }
         for host in ["192.0.2.1", "old-client", "old.b%2f.svc", ""] {
-            assert!(owners_of_service_host(host).is_empty(), "{host}");
+            assert!(clusters_for_service_hostname(host).is_empty(), "{host}");
         }
     }
 
     #[test]
     fn a_member_host_identifies_its_cluster() {
         let identity = ClusterIdentity::example();
-        let owner = host_of(&identity.peer_url(2)).and_then(|host| owner_of_member_host(&host));
+        let owner =
+            host_of(&identity.peer_url(2)).and_then(|host| cluster_for_member_hostname(&host));
         assert_eq!(owner, Some((identity.namespace, identity.name)));
         for host in ["10.0.0.1", "etcd-0.etcd-headless.shop.svc", "a-0.a.b%2f.svc", "a-0.a.b"] {
-            assert_eq!(owner_of_member_host(host), None, "{host}");
+            assert_eq!(cluster_for_member_hostname(host), None, "{host}");
         }
     }
 }

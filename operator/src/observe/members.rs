@@ -31,7 +31,7 @@ pub async fn observe_etcd_members(
     if observed.status.cluster_id.is_none() {
         seeds::detect_initialized_data_dirs(&mut observed.seeds, dial).await;
     }
-    observed.status.guest |= external_members::was_joined_status_field_pruned(identity, &observed);
+    observed.status.guest |= external_members::is_join_flag_pruned_by_old_crd(identity, &observed);
     let (urls, expected) =
         (&observed.others.urls, observed.recorded_external_members(identity).count());
     let (reports, answers) = futures::join!(
@@ -75,13 +75,13 @@ pub async fn observe_etcd_members(
     }
     let is_bootstrapped = observed.status.cluster_id.is_some();
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
-        observe_surviving_data(&mut observed, dial).await;
+        observe_recoverable_revisions(&mut observed, dial).await;
     }
     observed
 }
 
 /// Records how much data each member and the change log hold, which decides the advice after a loss of quorum.
-async fn observe_surviving_data(observed: &mut Observed, dial: &dyn Dial) {
+async fn observe_recoverable_revisions(observed: &mut Observed, dial: &dyn Dial) {
     let (metrics, logged) = futures::join!(
         scrape_metrics(observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
         fetch_archived_revision(observed, dial)

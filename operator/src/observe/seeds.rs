@@ -46,19 +46,19 @@ pub struct SeedPodView {
     pub gone_by: Option<Timestamp>,
 }
 
-pub(super) fn seed_views<P: Borrow<Pod>>(
+pub(super) fn seed_pod_views<P: Borrow<Pod>>(
     identity: &ClusterIdentity,
     get_pod: impl Fn(&str) -> Option<P>,
 ) -> BTreeMap<u32, SeedPodView> {
     let found = (0..MAX_CLUSTER_SIZE).filter_map(|ordinal| {
         let pod = get_pod(&seed_pod_name(identity, ordinal))?;
         views::is_owned_by_cluster(pod.borrow(), identity)
-            .then(|| (ordinal, seed_view(pod.borrow())))
+            .then(|| (ordinal, seed_pod_view(pod.borrow())))
     });
     found.collect()
 }
 
-fn seed_view(pod: &Pod) -> SeedPodView {
+fn seed_pod_view(pod: &Pod) -> SeedPodView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
@@ -159,7 +159,7 @@ mod tests {
         });
         let failure = |metadata| {
             let pod = json!({"metadata": metadata, "status": {"containerStatuses": [exited]}});
-            seed_view(&serde_json::from_value(pod).expect("a pod")).failure
+            seed_pod_view(&serde_json::from_value(pod).expect("a pod")).failure
         };
         assert!(failure(json!({})).is_some_and(|it| it.contains("code 2")));
         assert_eq!(failure(json!({"deletionTimestamp": "2026-12-20T06:00:00Z"})), None);

@@ -46,12 +46,12 @@ pub struct UnownedObject {
 }
 
 /// How [`UnownedObject::owner`] ends if an earlier EtcdCluster orphaned the object.
-const ORPHANED_SUFFIX: &str = "which was deleted with `--cascade=orphan`";
+const ORPHANED_OWNER_SUFFIX: &str = "which was deleted with `--cascade=orphan`";
 
 impl UnownedObject {
     /// Returns the sentences to append to a message if an earlier EtcdCluster orphaned the object. Empty otherwise.
     pub(crate) fn orphan_advice(&self) -> &'static str {
-        if !self.owner.ends_with(ORPHANED_SUFFIX) {
+        if !self.owner.ends_with(ORPHANED_OWNER_SUFFIX) {
             return "";
         }
         ". The earlier cluster's members may still be running unmanaged. To keep their data, set \
@@ -234,13 +234,16 @@ fn to_unowned_object<K: Resource<DynamicType = ()>>(
     name: &str,
 ) -> Option<UnownedObject> {
     let owners = object.owner_references();
-    if owners.iter().any(|owner| is_same_name_cluster(owner, identity)) {
+    if owners.iter().any(|owner| is_cluster_with_same_name(owner, identity)) {
         return None;
     }
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => {
-            format!("an earlier EtcdCluster {} with UID {uid}, {ORPHANED_SUFFIX}", identity.name)
+            format!(
+                "an earlier EtcdCluster {} with UID {uid}, {ORPHANED_OWNER_SUFFIX}",
+                identity.name
+            )
         }
         (None, None) => "an unknown owner".to_owned(),
     };
@@ -249,7 +252,7 @@ fn to_unowned_object<K: Resource<DynamicType = ()>>(
 
 /// Whether `owner` is this EtcdCluster or an earlier one with the same name. The API group must match too, because
 /// other operators also define an `EtcdCluster` kind.
-fn is_same_name_cluster(owner: &OwnerReference, identity: &ClusterIdentity) -> bool {
+fn is_cluster_with_same_name(owner: &OwnerReference, identity: &ClusterIdentity) -> bool {
     let group = owner.api_version.split('/').next();
     group == Some(&*<EtcdCluster as Resource>::group(&()))
         && owner.kind == <EtcdCluster as Resource>::kind(&())

@@ -117,7 +117,7 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
             let urls = members.iter().flat_map(|m| &m.peer_urls);
             let ordinals: BTreeSet<u32> =
                 urls.filter_map(|url| desired.identity.ordinal_of_url(url)).collect();
-            findings.extend(check_replicas_cover_members(desired, observed, plan, &ordinals));
+            findings.extend(check_every_member_keeps_pod(desired, observed, plan, &ordinals));
             findings.extend(check_claim_deletion(plan, &ordinals));
             findings.extend(check_peer_listener(observed, plan));
             findings.extend(check_removal(observed, plan));
@@ -160,7 +160,7 @@ fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Act
     is_locked && others.all(|(_, pod)| pod.ready || pod.accepted == desired.accepted)
 }
 
-fn check_replicas_cover_members(
+fn check_every_member_keeps_pod(
     desired: &Desired,
     observed: &Observed,
     plan: &Plan,

@@ -28,7 +28,7 @@ impl Action {
         let mut others = observed.pods.iter().filter(|(ordinal, _)| **ordinal != target);
         let can_drain = template_has_serving_label(observed)
             && observed.pods.get(&target).is_some_and(is_serving)
-            && others.any(|(_, pod)| keeps_serving(pod));
+            && others.any(|(_, pod)| is_serving_and_not_draining(pod));
         can_drain.then_some(target)
     }
 }
@@ -38,7 +38,9 @@ impl Plan {
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
         // A newer operator may be draining a member for a restart that this one does not plan.
-        if is_rendered_by_newer_operator(observed) && observed.pods.values().any(keeps_serving) {
+        if is_rendered_by_newer_operator(observed)
+            && observed.pods.values().any(is_serving_and_not_draining)
+        {
             return Vec::new();
         }
         let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
@@ -74,6 +76,6 @@ fn is_serving(pod: &PodView) -> bool {
 }
 
 /// Whether `pod` serves clients and is not being drained.
-fn keeps_serving(pod: &PodView) -> bool {
+fn is_serving_and_not_draining(pod: &PodView) -> bool {
     is_serving(pod) && pod.serving_label != Some(false)
 }

@@ -115,7 +115,7 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
 /// version `running` cannot read. The user's restore request then also counts as approval for the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
     let made_by =
-        in_place::ready_restore_source(desired, observed).and_then(|source| source.etcd_version);
+        in_place::restore_source_if_ready(desired, observed).and_then(|source| source.etcd_version);
     made_by.is_some_and(|it| it.is_later_minor_than(running))
 }
 

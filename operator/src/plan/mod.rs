@@ -38,7 +38,7 @@ use jiff::Timestamp;
 pub use membership::data_loss::DataLoss;
 pub(crate) use membership::{
     deleted_claim::member_name_with_deleted_pvc, evacuate::deleted_pvc_wait_reason,
-    grow::LEARNER_TIMEOUT, removal_backup::is_removal_backup_due,
+    grow::LEARNER_TIMEOUT, removal_backup::is_pre_removal_backup_due,
 };
 use membership::{evacuate, external_members, external_removal};
 use outcome::RuleOutcome;
@@ -226,7 +226,7 @@ fn plan_without_quorum(
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
     let guarded =
-        planned.map(|action| evacuate::block_data_losing_restart(desired, observed, action));
+        planned.map(|action| evacuate::prevent_data_loss_on_restart(desired, observed, action));
     if let Some(ordinal) = ordinal.filter(|_| matches!(guarded, Some(Err(_))))
         && let Some(Waiting::Recovering { trouble, .. }) = &mut plan.waiting
     {
@@ -290,7 +290,7 @@ fn plan_known_membership(
     if let Some(expected) = expected.filter(|expected| *expected != found) {
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
-    if external_members::have_externals_rebootstrapped(observed, members) {
+    if external_members::external_members_formed_new_cluster(observed, members) {
         let why = waiting::EXTERNALS_REBOOTSTRAPPED_MESSAGE;
         let (trouble, advice) = (None, None);
         return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
@@ -318,7 +318,7 @@ fn plan_known_membership(
     }
     // The external members keep quorum without ours.
     let externals_keep_quorum =
-        observed.status.guest && external_members::do_externals_have_quorum(&cluster);
+        observed.status.guest && external_members::external_members_have_quorum(&cluster);
     let mut plan = Plan {
         config: Some(files()),
         replicas: Some(cluster.required_replicas()),

@@ -44,7 +44,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
     (
         "restart broken members with an outdated template",
         rollout::restart_broken_member,
-        Some(rollout::restart_broken_without_quorum),
+        Some(rollout::restart_broken_pod_without_quorum),
     ),
     (
         "restart members that trust only lost CAs",
@@ -84,7 +84,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
         |cluster, now| {
             action_to_rule_outcome(isolated_member::restart_isolated_voter(cluster, now))
         },
-        Some(isolated_member::restart_isolated_without_quorum),
+        Some(isolated_member::restart_isolated_voter_without_quorum),
     ),
     ("promote learners", grow::reconcile_learners, None),
     ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
@@ -141,7 +141,7 @@ pub(super) fn next_step(
     now: Timestamp,
 ) -> (RuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let guard = |action| evacuate::block_data_losing_restart(desired, observed, action);
+    let guard = |action| evacuate::prevent_data_loss_on_restart(desired, observed, action);
     match recover::finish_recovery(cluster, now) {
         RuleOutcome::Settled => {}
         RuleOutcome::Act(action) => {
@@ -182,7 +182,7 @@ pub(super) fn repair_without_quorum(
     let mut rules = RULES.into_iter().filter_map(|(name, _, unknown)| Some((name, unknown?)));
     let found = rules.find_map(|(name, rule)| {
         let action = rule(desired, observed, now)?;
-        Some((evacuate::block_data_losing_restart(desired, observed, action).ok()?, name))
+        Some((evacuate::prevent_data_loss_on_restart(desired, observed, action).ok()?, name))
     });
     found.or_else(|| grow_volumes(desired, observed))
 }

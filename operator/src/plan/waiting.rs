@@ -517,7 +517,7 @@ impl Waiting {
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
                 "EarlierClusterKept",
                 Fault,
-                message!("{}", earlier_volumes_message(name, namespace, earlier, others, *size)),
+                message!("{}", leftover_pvcs_message(name, namespace, earlier, others, *size)),
             ),
             Self::VolumesNotTaken { name, why } => (
                 "EarlierClusterKept",
@@ -571,7 +571,7 @@ pub(super) fn describe_rollout(version_change: Option<&(String, String)>) -> Str
 }
 
 /// Returns the message that asks the user to adopt the volumes of an earlier cluster or to start without them.
-fn earlier_volumes_message(
+fn leftover_pvcs_message(
     name: &str,
     namespace: &str,
     DeletedCluster { uid, claims }: &DeletedCluster,

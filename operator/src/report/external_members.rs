@@ -11,7 +11,7 @@ use crate::{
     api::{JoinStatus, MemberRole, MemberStatus, version::EtcdVersion},
     etcd::Member,
     observe::{JoinTargetCluster, Observed},
-    plan::{Plan, QuorumGate, Waiting, is_removal_backup_due},
+    plan::{Plan, QuorumGate, Waiting, is_pre_removal_backup_due},
     validate::Desired,
 };
 
@@ -37,7 +37,8 @@ pub(super) fn join_status(
         status.users.clone_from(&host.access.managed_users);
     }
     let approved_at = status.removal_approved_at.take().unwrap_or(Time(truncate_to_seconds(now)));
-    status.removal_approved_at = is_removal_backup_due(desired, observed).then_some(approved_at);
+    status.removal_approved_at =
+        is_pre_removal_backup_due(desired, observed).then_some(approved_at);
     status
 }
 

@@ -26,7 +26,7 @@ pub(super) fn compute_member_statuses(
 ) -> Vec<MemberStatus> {
     let Some(members) = observed.membership.members() else {
         let update = |member: &MemberStatus| match observed.membership {
-            Membership::Withheld => status_from_readiness(desired, observed, member, now),
+            Membership::Withheld => status_from_pod_readiness(desired, observed, member, now),
             _ => status_without_quorum(&desired.identity, observed, member, now),
         };
         return observed.status.members.iter().map(update).collect();
@@ -170,7 +170,7 @@ pub(super) fn status_without_quorum(
 }
 
 /// Updates a member's previous status from its pod's readiness. Used when the operator has no etcd credentials.
-fn status_from_readiness(
+fn status_from_pod_readiness(
     desired: &Desired,
     observed: &Observed,
     member: &MemberStatus,

@@ -100,7 +100,7 @@ pub fn compute_status(
         shard_lease: previous.shard_lease.clone(),
         backup: match &observed.backups {
             Some(backups) => Some(backup::backup_status(backups)),
-            None => restore_drill_result_status(observed).or_else(|| previous.backup.clone()),
+            None => restore_test_status(observed).or_else(|| previous.backup.clone()),
         },
         conditions: conditions::compute_conditions(
             desired, observed, plan, outcome, &gate, phase, now,
@@ -141,7 +141,7 @@ fn status_with_recovery_fields(
 
 /// Returns `status.backup` for a temporary cluster that was restored only to test a backup (a "drill"). The status
 /// holds just the result of comparing the restored keys with the backup.
-fn restore_drill_result_status(observed: &Observed) -> Option<BackupStatus> {
+fn restore_test_status(observed: &Observed) -> Option<BackupStatus> {
     let drill = observed.compared.clone()?;
     Some(BackupStatus { drill: Some(drill), ..BackupStatus::default() })
 }

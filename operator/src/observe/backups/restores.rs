@@ -312,7 +312,7 @@ impl RestoreResolver<'_> {
         let source = match source {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
-            _ if is_too_old && !self.is_drill_cluster() => Err(format!(
+            _ if is_too_old && !self.is_restore_test_cluster() => Err(format!(
                 "restoring requires etcd {MIN_ETCD_VERSION_FOR_RESTORE} or later. Raise \
                  spec.version"
             )),
@@ -322,7 +322,7 @@ impl RestoreResolver<'_> {
         RestoreView { source, pod, first: pre_restore_backup }
     }
 
-    fn is_drill_cluster(&self) -> bool {
+    fn is_restore_test_cluster(&self) -> bool {
         self.cluster.annotations().contains_key(DRILL_ANNOTATION)
     }
 
@@ -355,7 +355,7 @@ impl RestoreResolver<'_> {
                 self.resolve_backup(named.unwrap_or_default()).await
             }
         };
-        let exact = self.is_drill_cluster();
+        let exact = self.is_restore_test_cluster();
         let to = restore.restore_target();
         let keys = restore.identity_secret_ref.clone().or_else(|| self.decryption_secret());
         let found =
@@ -514,7 +514,7 @@ impl RestoreResolver<'_> {
                 let today = self.current_backup_options().await?;
                 // About every second drill also tests the continuous backup's log. The hash decides, because under
                 // steady writes all revisions may be odd.
-                let through_log = self.is_drill_cluster()
+                let through_log = self.is_restore_test_cluster()
                     && today.as_ref().is_some_and(|it| it.continuous.is_some())
                     && status.hash.is_some_and(|it| it % 2 == 0);
                 // Prefer the current store settings: the credentials used for the backup may be gone.
@@ -549,7 +549,7 @@ impl RestoreResolver<'_> {
 
     /// Returns the current `spec.backup`. The temporary cluster of a restore test uses the `spec.backup` of its owner.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
-        if !self.is_drill_cluster() {
+        if !self.is_restore_test_cluster() {
             return Ok(self.cluster.spec.backup.clone());
         }
         let owners = self.cluster.metadata.owner_references.iter().flatten();

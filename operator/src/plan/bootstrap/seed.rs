@@ -33,7 +33,7 @@ const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 /// Extra time that a seed pod (which initializes a volume) gets to start, compared with a member pod. After that, the
 /// operator makes the kubelet retry the pod. The margin avoids needless retries, which slow down the pod's later
 /// deletion by a second.
-const KUBELET_RETRY_EXTRA_DELAY: SignedDuration = SignedDuration::from_secs(1);
+const SEED_POD_EXTRA_START_TIME: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
 const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -103,9 +103,9 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let limit = observed.claims.get(&0).and_then(|claim| claim.seed_limit.as_deref());
     let cluster = InitialCluster::new(desired, annotations, limit);
     let first = SeedPlanner { desired, observed, cluster, now };
-    let (wanted, seeded) = (first.cluster.members, first.seeded_pods().count());
+    let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
-    let trouble = Some(match first.first_seeding_problem() {
+    let trouble = Some(match first.first_volume_init_problem() {
         Some(trouble) => format!("{trouble}. So far, {progress}"),
         None => progress,
     });
@@ -140,20 +140,21 @@ impl SeedPlanner<'_> {
     fn next_step(&self) -> Option<SeedStep> {
         let seeds = self.observed.seeds.iter();
         let useless =
-            seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed(**ordinal, seed));
+            seeds.clone().filter(|(ordinal, seed)| self.should_delete_seed_pod(**ordinal, seed));
         let is_overdue = |by| self.now.duration_since(by) >= SEED_POD_TERMINATION_TIMEOUT;
         let stuck = seeds.filter(|(_, seed)| seed.gone_by.is_some_and(is_overdue));
-        self.record_cluster_if_seeded()
+        self.record_cluster_if_volumes_ready()
             .or_else(|| self.reduce_initial_member_count())
             .or_else(|| delete_seed_pods(useless, SeedPodDeletionMode::Graceful))
             .or_else(|| delete_seed_pods(stuck, SeedPodDeletionMode::Forced))
             .or_else(|| self.plan_kubelet_retry())
-            .or_else(|| self.create_missing_seeds())
+            .or_else(|| self.create_missing_seed_pods())
     }
 
-    fn record_cluster_if_seeded(&self) -> Option<SeedStep> {
+    fn record_cluster_if_volumes_ready(&self) -> Option<SeedStep> {
         let volume = |ordinal| Some((ordinal, self.non_terminating_pvc(ordinal)?.uid.clone()));
-        let volumes: BTreeMap<_, _> = self.seeded_pods().filter_map(|(it, _)| volume(it)).collect();
+        let volumes: BTreeMap<_, _> =
+            self.seed_pods_with_data().filter_map(|(it, _)| volume(it)).collect();
         let is_complete = u32::try_from(volumes.len()) == Ok(self.cluster.members);
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
@@ -164,7 +165,7 @@ impl SeedPlanner<'_> {
     /// The other members join later. If their pods started now, they could occupy the nodes that the initialized
     /// volumes are bound to.
     fn reduce_initial_member_count(&self) -> Option<SeedStep> {
-        let seeded: BTreeMap<u32, &SeedPodView> = self.seeded_pods().collect();
+        let seeded: BTreeMap<u32, &SeedPodView> = self.seed_pods_with_data().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));
         let is_starting = unseeded.any(|(_, it)| it.pod.node.is_some() && it.failure.is_none());
         let timeout = if is_starting { STARTING_SEED_POD_TIMEOUT } else { STUCK_SEED_POD_TIMEOUT };
@@ -178,13 +179,13 @@ impl SeedPlanner<'_> {
 
     fn plan_kubelet_retry(&self) -> Option<SeedStep> {
         let mut seeds = self.observed.seeds.iter();
-        let now = self.now - KUBELET_RETRY_EXTRA_DELAY;
+        let now = self.now - SEED_POD_EXTRA_START_TIME;
         let stuck = seeds
             .find(|(it, seed)| is_stuck_in_volume_backoff(self.observed, **it, &seed.pod, now));
         stuck.map(|(ordinal, _)| SeedStep::Resync { ordinal: *ordinal })
     }
 
-    fn create_missing_seeds(&self) -> Option<SeedStep> {
+    fn create_missing_seed_pods(&self) -> Option<SeedStep> {
         let Observed { seeds, claims, .. } = self.observed;
         let is_blocked =
             |it: &u32| seeds.contains_key(it) || claims.get(it).is_some_and(|it| it.terminating);
@@ -192,10 +193,10 @@ impl SeedPlanner<'_> {
         (!ordinals.is_empty()).then(|| SeedStep::Create { cluster: self.cluster.clone(), ordinals })
     }
 
-    fn seeded_pods(&self) -> impl Iterator<Item = (u32, &SeedPodView)> {
+    fn seed_pods_with_data(&self) -> impl Iterator<Item = (u32, &SeedPodView)> {
         let seeds = self.observed.seeds.iter().map(|(ordinal, seed)| (*ordinal, seed));
         seeds.filter(|(ordinal, seed)| {
-            seed.has_data && !seed.pod.terminating && self.is_seed_up_to_date(*ordinal, seed)
+            seed.has_data && !seed.pod.terminating && self.is_seed_pod_up_to_date(*ordinal, seed)
         })
     }
 
@@ -205,15 +206,15 @@ impl SeedPlanner<'_> {
         claim.filter(|it| !it.terminating && ordinal < self.cluster.members)
     }
 
-    fn is_seed_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+    fn is_seed_pod_up_to_date(&self, ordinal: u32, seed: &SeedPodView) -> bool {
         let claim = self.non_terminating_pvc(ordinal);
         let inputs =
             claim.map(|it| self.cluster.seed_inputs_annotation_value(self.desired, &it.uid));
         inputs.is_some() && seed.inputs == inputs
     }
 
-    fn should_delete_seed(&self, ordinal: u32, seed: &SeedPodView) -> bool {
-        let is_outdated = seed.inputs.is_some() && !self.is_seed_up_to_date(ordinal, seed);
+    fn should_delete_seed_pod(&self, ordinal: u32, seed: &SeedPodView) -> bool {
+        let is_outdated = seed.inputs.is_some() && !self.is_seed_pod_up_to_date(ordinal, seed);
         let has_failed = seed.failure.is_some() && self.may_retry_seed_pod(ordinal, seed);
         (is_outdated || has_failed) && !seed.pod.terminating
     }
@@ -228,15 +229,17 @@ impl SeedPlanner<'_> {
         self.now.duration_since(ended) >= pause
     }
 
-    fn first_seeding_problem(&self) -> Option<String> {
+    fn first_volume_init_problem(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
             Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
         });
-        failure.or_else(|| (0..self.cluster.members).find_map(|it| self.seeding_blocked_reason(it)))
+        failure.or_else(|| {
+            (0..self.cluster.members).find_map(|it| self.volume_init_blocked_reason(it))
+        })
     }
 
-    fn seeding_blocked_reason(&self, ordinal: u32) -> Option<String> {
+    fn volume_init_blocked_reason(&self, ordinal: u32) -> Option<String> {
         let identity = &self.desired.identity;
         let (claim, claim_name) = (self.observed.claims.get(&ordinal)?, identity.pvc_name(ordinal));
         if claim.terminating {

@@ -105,7 +105,7 @@ pub(in crate::plan) fn detect_data_loss(
     let again = pod.restarts > 0 || is_crash_looping(pod);
     match last_exit_cause(pod).filter(|_| again)? {
         ExitCause::LeftBehind => {
-            is_pod_on_newest_minor(observed, pod).then_some(DataLoss::NewerFormat)
+            runs_newest_minor_version(observed, pod).then_some(DataLoss::NewerFormat)
         }
         cause => cause.is_data_loss().then_some(DataLoss::Said(cause)),
     }
@@ -114,7 +114,7 @@ pub(in crate::plan) fn detect_data_loss(
 /// Whether `pod` runs the newest etcd minor version in the cluster. False without quorum.
 ///
 /// A "version too old" error in such a pod must come from the data on its volume, because no peer is newer.
-fn is_pod_on_newest_minor(observed: &Observed, pod: &PodView) -> bool {
+fn runs_newest_minor_version(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
         it.version.parse::<EtcdVersion>().is_ok_and(|it| !it.is_later_minor_than(own))

@@ -29,7 +29,7 @@ pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> R
         return RuleOutcome::Settled;
     }
     let name = cluster.desired.identity.member_name(ordinal);
-    let is_safe = cluster.voters().any(|voter| serves_from_intact_claim(cluster, voter));
+    let is_safe = cluster.voters().any(|voter| is_serving_from_intact_pvc(cluster, voter));
     if cluster.voter_count() <= cluster.desired.size || !is_safe {
         // etcd rejects new members while a voter is unreachable.
         return match cluster.gate.unhealthy_voters().next() {
@@ -57,7 +57,7 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
     let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
     // Includes unresponsive voters, because their PVCs may also have been deleted.
-    let may_go = cluster.voters().filter(|it| !serves_from_intact_claim(cluster, *it)).count();
+    let may_go = cluster.voters().filter(|it| !is_serving_from_intact_pvc(cluster, *it)).count();
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
 }
 
@@ -94,17 +94,21 @@ fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)>
     cluster
         .voters()
         .filter(|(ordinal, member)| {
-            serves_from_deleted_claim(cluster, *ordinal, member) == Some(true)
+            is_serving_from_deleted_pvc(cluster, *ordinal, member) == Some(true)
         })
         .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
 }
 
-fn serves_from_intact_claim(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {
-    serves_from_deleted_claim(cluster, ordinal, member) == Some(false)
+fn is_serving_from_intact_pvc(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {
+    is_serving_from_deleted_pvc(cluster, ordinal, member) == Some(false)
 }
 
 /// Whether a member serves from a deleted PVC. `None` if it does not respond.
-fn serves_from_deleted_claim(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Option<bool> {
+fn is_serving_from_deleted_pvc(
+    cluster: &Cluster<'_>,
+    ordinal: u32,
+    member: &Member,
+) -> Option<bool> {
     let observed = cluster.observed;
     observed.report_by_id(member.id)?;
     Some(is_claim_deleted(observed, ordinal, observed.member_status_by_id(member.id)))
@@ -122,7 +126,7 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
 ///
 /// Any other `action` is returned unchanged. The restart becomes an in-place image update if the container is stopped
 /// and its image is outdated. In all other cases, the restart becomes a reason to wait.
-pub(in crate::plan) fn block_data_losing_restart(
+pub(in crate::plan) fn prevent_data_loss_on_restart(
     desired: &Desired,
     observed: &Observed,
     action: Action,

@@ -19,23 +19,23 @@ use crate::{
 };
 
 /// Returns the external members whose removal the user has not approved.
-fn externals_not_being_removed<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
+fn external_members_to_keep<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
     cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the healthy external members form a quorum on their own. Those approved for removal do not count.
-pub(in crate::plan) fn do_externals_have_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+pub(in crate::plan) fn external_members_have_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = external_members_to_keep(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     healthy.count() >= quorum_size(cluster.gate.voter_count())
 }
 
 /// Whether the healthy external voters would be short of a majority if the operator added one more voter of its own.
 /// Always false unless this EtcdCluster has joined an existing etcd cluster.
-pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> bool {
-    let healthy = externals_not_being_removed(cluster).filter(|it| cluster.gate.is_healthy(it.id));
+pub(in crate::plan) fn would_external_members_lose_quorum(cluster: &Cluster<'_>) -> bool {
+    let healthy = external_members_to_keep(cluster).filter(|it| cluster.gate.is_healthy(it.id));
     let is_guest =
-        cluster.observed.status.guest && externals_not_being_removed(cluster).next().is_some();
+        cluster.observed.status.guest && external_members_to_keep(cluster).next().is_some();
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
@@ -46,7 +46,7 @@ pub(in crate::plan) fn would_externals_lose_quorum(cluster: &Cluster<'_>) -> boo
 pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);
-    let is_approved = externals_not_being_removed(cluster).next().is_none();
+    let is_approved = external_members_to_keep(cluster).next().is_none();
     // The first promotion never waits, because the backup must be taken from a managed voter.
     let has_source = cluster.voters().next().is_some();
     removal_backup::wait_for_pre_removal_backup(cluster)
@@ -68,8 +68,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     };
     let (name, is_healthy) = (cluster.member_name(member.id), cluster.gate.is_healthy(member.id));
     // If all external members are leaving, the healthy ones stay until any resize has finished.
-    if is_healthy && externals_not_being_removed(cluster).next().is_none() && cluster.is_resizing()
-    {
+    if is_healthy && external_members_to_keep(cluster).next().is_none() && cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
     let mut ours = cluster.voters();
@@ -102,7 +101,7 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
 
 /// Returns a reason to postpone a scale-down to 0 while the managed voters outnumber the external voters. For example,
 /// with three managed voters and one external voter, the scale-down would leave a single copy of the data.
-pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(in crate::plan) fn wait_if_too_few_external_voters(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (ours, others) = (cluster.voters().count(), cluster.external_voters().count());
     let is_too_few = cluster.desired.size == 0 && others < ours;
     is_too_few.then_some(Waiting::OthersTooFew { others, ours })
@@ -110,7 +109,7 @@ pub(in crate::plan) fn wait_if_too_few_voters(cluster: &Cluster<'_>) -> Option<W
 
 /// Whether the external members have bootstrapped a new cluster, for example after losing their volumes. Comparing
 /// cluster IDs would not detect this: etcd derives the ID from its flags, so the new cluster has the same ID.
-pub(in crate::plan) fn have_externals_rebootstrapped(
+pub(in crate::plan) fn external_members_formed_new_cluster(
     observed: &Observed,
     members: &[Member],
 ) -> bool {
@@ -161,7 +160,7 @@ pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOut
         (external_member_names(cluster), removal_command(cluster, &cluster.others));
     RuleOutcome::Wait(if cluster.observed.status.guest {
         let votes = cluster.voters().next().is_some();
-        let alone = do_externals_have_quorum(cluster);
+        let alone = external_members_have_quorum(cluster);
         Waiting::OthersStay { others, word, votes, alone }
     } else {
         Waiting::OtherMembers { others, word }

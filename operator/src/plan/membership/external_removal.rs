@@ -21,7 +21,7 @@ fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> App
 }
 
 /// Returns the current `remove-members` annotation with `/anyway` appended, which skips the backup before the removal.
-pub(super) fn removal_approval_skipping_backup(cluster: &Cluster<'_>) -> Approval {
+pub(super) fn approval_to_remove_without_backup(cluster: &Cluster<'_>) -> Approval {
     let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
     let mut approval = approval_to_remove_ids(&cluster.desired.identity, ids);
     approval.value += SKIP_BACKUP_ANNOTATION_SUFFIX;
@@ -45,7 +45,7 @@ pub(in crate::plan) fn suggested_removal_approval(
         }
         // Offered only once a backup has failed, so that approving twice does not waive a backup that would succeed.
         Waiting::BackupBeforeRemoval { trouble: Some(_), .. } => {
-            Some(removal_approval_skipping_backup(cluster))
+            Some(approval_to_remove_without_backup(cluster))
         }
         Waiting::VoterUnhealthy { member, .. } => {
             let external =

@@ -85,7 +85,7 @@ fn promote_learner_if_ready(
     if trouble.is_some() {
         return RuleOutcome::Wait(Waiting::LearnerStarting { member: name, trouble });
     }
-    if external_members::would_externals_lose_quorum(cluster) {
+    if external_members::would_external_members_lose_quorum(cluster) {
         return RuleOutcome::Settled;
     }
     if let Some(waiting) = external_members::wait_for_backup_before_promotion(cluster) {

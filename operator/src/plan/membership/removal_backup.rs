@@ -17,7 +17,7 @@ fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
 }
 
 /// Whether the `remove-members` annotation names a current member, and its removal needs a backup.
-pub(crate) fn is_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
+pub(crate) fn is_pre_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
     let mut external = observed.recorded_external_members(&desired.identity);
     needs_pre_removal_backup(desired, observed)
         && external.any(|it| observed.others.is_removal_approved(it))
@@ -35,7 +35,7 @@ fn is_backup_complete(observed: &Observed, name: &str) -> Option<bool> {
 
 pub(in crate::plan) fn backup_task(desired: &Desired, observed: &Observed) -> Option<Task> {
     let name =
-        backup_name(desired, observed).filter(|_| is_removal_backup_due(desired, observed))?;
+        backup_name(desired, observed).filter(|_| is_pre_removal_backup_due(desired, observed))?;
     let is_missing = is_backup_complete(observed, &name).is_none();
     is_missing.then_some(Task::BackUp { name, why: BackupReason::Removal })
 }
@@ -52,7 +52,7 @@ pub(super) fn wait_for_pre_removal_backup(cluster: &Cluster<'_>) -> Option<Waiti
     Some(Waiting::BackupBeforeRemoval {
         backup,
         trouble: latest.and_then(|it| Some(it.failing.as_ref()?.1.clone())),
-        command: external_removal::removal_approval_skipping_backup(cluster)
+        command: external_removal::approval_to_remove_without_backup(cluster)
             .kubectl_command(&desired.identity),
     })
 }

@@ -44,7 +44,7 @@ pub(in crate::plan) fn remove_member_with_lost_data(
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
-        if let Some(retain) = retain_outvoted_volume(cluster) {
+        if let Some(retain) = retain_corrupt_member_volume(cluster) {
             return RuleOutcome::Act(retain);
         }
         if cluster.observed.leader() == Some(member.id)
@@ -66,7 +66,7 @@ fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
 
 /// Retains the next volume of a corrupt member if there are several such members. Corruption has then probably spread
 /// through a leader's snapshot. It may have spread to the majority, so that the minority has the only intact data.
-fn retain_outvoted_volume(cluster: &Cluster<'_>) -> Option<Action> {
+fn retain_corrupt_member_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let corrupt = corrupt_ordinals(cluster);
     if corrupt.len() < 2 {
         return None;

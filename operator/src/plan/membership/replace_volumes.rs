@@ -87,14 +87,14 @@ pub(in crate::plan) fn has_outdated_volume(cluster: &Cluster<'_>, ordinal: u32) 
     claim.is_some_and(|claim| volumes::is_outdated(cluster.desired, claim))
 }
 
-fn outdated_voters<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a Member)> {
+fn voters_with_outdated_pvc<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a Member)> {
     cluster.voters().filter(|(ordinal, _)| has_outdated_volume(cluster, *ordinal))
 }
 
 /// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.
 fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
-    outdated_voters(cluster).next().is_some()
+    voters_with_outdated_pvc(cluster).next().is_some()
         && desired.refused.is_none()
         && !(volumes::is_claim_template_outdated(desired, observed)
             && is_stateful_set_recreation_blocked(cluster, now))
@@ -124,7 +124,7 @@ fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> 
     let Cluster { desired, observed, .. } = *cluster;
     let (ordinal, learner) = cluster.learners().find(|(ordinal, learner)| {
         let claim = observed.claims.get(ordinal).filter(|_| !learner.has_started());
-        claim.is_some_and(|it| volumes::is_unbound_with_old_class(desired, observed, it))
+        claim.is_some_and(|it| volumes::is_unbound_with_old_storage_class(desired, observed, it))
     })?;
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
@@ -153,7 +153,8 @@ pub(in crate::plan) fn update_claim_template(
 /// Removes a voter with an outdated PVC. The leader goes last, so that leadership moves only once.
 fn remove_voter_with_outdated_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
     let is_follower = |member: &Member| cluster.observed.leader() != Some(member.id);
-    let next = outdated_voters(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
+    let next =
+        voters_with_outdated_pvc(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
     let Some((ordinal, member)) = next else { return RuleOutcome::Settled };
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
         return postpone_replacement(cluster, refusal.to_string());
@@ -169,7 +170,7 @@ fn remove_voter_with_outdated_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
 
 fn postpone_replacement(cluster: &Cluster<'_>, blocker: String) -> RuleOutcome {
     RuleOutcome::Wait(Waiting::VolumeReplacement {
-        left: outdated_voters(cluster).count(),
+        left: voters_with_outdated_pvc(cluster).count(),
         why: blocker,
     })
 }

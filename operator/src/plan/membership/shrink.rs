@@ -29,7 +29,9 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         return RuleOutcome::Settled;
     }
     let fenced = fence::wait_while_fenced(cluster);
-    if let Some(waiting) = fenced.or_else(|| external_members::wait_if_too_few_voters(cluster)) {
+    if let Some(waiting) =
+        fenced.or_else(|| external_members::wait_if_too_few_external_voters(cluster))
+    {
         return RuleOutcome::Wait(waiting);
     }
     let (ordinal, victim) = match choose_member_to_remove(desired, cluster, now) {
@@ -146,7 +148,9 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
                 let Cluster { desired, observed, .. } = cluster;
                 **ordinal < desired.size
                     && (!pod.is_some_and(|pod| is_claim_unused(claim, pod))
-                        || outdated_volumes::is_unbound_with_old_class(desired, observed, claim))
+                        || outdated_volumes::is_unbound_with_old_storage_class(
+                            desired, observed, claim,
+                        ))
             } else {
                 pod.is_none_or(|pod| pod.terminating)
             }

@@ -41,7 +41,7 @@ pub(in crate::plan) fn restart_isolated_voter(
 /// Restarts one voter if a majority of the voters is running but has no leader. The restart reconnects that voter to
 /// all its peers, which may be enough to elect a leader. To allow time for that election, no voter is restarted until
 /// every pod has run for `isolation_timeout`.
-pub(in crate::plan) fn restart_isolated_without_quorum(
+pub(in crate::plan) fn restart_isolated_voter_without_quorum(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,

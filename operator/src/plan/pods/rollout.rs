@@ -88,7 +88,7 @@ fn would_restart_change_pod(
 ) -> bool {
     pod.misconfigured
         || pod.restart_asked
-        || template::differs_from_synced_template(observed, pod)
+        || template::differs_from_stateful_set_template(observed, pod)
         || !effective_spec::keeps_current_pod_template(desired, observed, now)
 }
 
@@ -112,7 +112,7 @@ fn restart_broken_pod(
 
 /// Restarts a pod that is both outdated and broken, in a cluster without quorum. Broken means not running, or still
 /// unready after the outage has lasted `UNREADY_DURING_OUTAGE_TIMEOUT`.
-pub(in crate::plan) fn restart_broken_without_quorum(
+pub(in crate::plan) fn restart_broken_pod_without_quorum(
     desired: &Desired,
     observed: &Observed,
     now: Timestamp,
@@ -245,7 +245,7 @@ fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
         runs.is_some_and(|runs| runs.is_later_minor_than(version))
     });
     let is_prepared = database_format::downgrade_target(observed).is_some()
-        && database_format::too_new_storage_version(observed, version).is_none();
+        && database_format::find_unsupported_storage_version(observed, version).is_none();
     (all_upgraded && !is_prepared).then(|| database_format::describe_downgrade_wait(version))
 }
 

@@ -10,7 +10,10 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, pod: &PodView) -> bool {
     !pod.terminating && (!is_current || pod.misconfigured || pod.restart_asked)
 }
 
-pub(in crate::plan) fn differs_from_synced_template(observed: &Observed, pod: &PodView) -> bool {
+pub(in crate::plan) fn differs_from_stateful_set_template(
+    observed: &Observed,
+    pod: &PodView,
+) -> bool {
     stateful_set_if_synced(observed).is_some_and(|set| set.template != pod.template)
 }
 

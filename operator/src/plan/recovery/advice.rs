@@ -22,7 +22,7 @@ use crate::{
     validate::Desired,
 };
 
-const NEVER_SERVED_HINT: &str = ". The operator has never seen this cluster serve requests. If no \
+const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this cluster serve requests. If no \
      client has used the cluster, you can instead delete the EtcdCluster and its PVCs, and create \
      the EtcdCluster again";
 
@@ -86,7 +86,8 @@ pub(in crate::plan) fn deleted_claim_advice(
     let revision = observed.revision_from_metrics(ordinal);
     let stored = backed_up_revision(observed);
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
-    let Some((stored, restore)) = stored.zip(latest_backup_restore_request(observed, now)) else {
+    let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
+    else {
         let steps = capitalize(&save_data_advice(desired, observed, ordinal));
         let message = format!("the operator cannot restart {member}. {steps}");
         return Advice { message, ..Advice::default() };
@@ -98,7 +99,7 @@ pub(in crate::plan) fn deleted_claim_advice(
         external_members_warning(&desired.identity, observed)
     );
     let advice = Advice { message, approvals: vec![restore] };
-    prepend_remove_externals_advice(&desired.identity, observed, advice)
+    prepend_external_removal_step(&desired.identity, observed, advice)
 }
 
 /// Returns advice on how to save the data of a member whose PVC was deleted. If another volume or a backup also has the
@@ -127,7 +128,7 @@ pub(in crate::plan) fn save_data_advice(
 }
 
 /// Prepends the step that removes the external voters, because a restore does not start while they exist.
-fn prepend_remove_externals_advice(
+fn prepend_external_removal_step(
     identity: &ClusterIdentity,
     observed: &Observed,
     mut advice: Advice,
@@ -292,8 +293,8 @@ fn advice_without_survivor(
     learner: Option<&LearnerDataCopy>,
     now: Timestamp,
 ) -> Advice {
-    let restore = latest_backup_restore_request(observed, now);
-    let any = current_outage_restore_request("BACKUP", observed, now);
+    let restore = restore_request_for_latest_backup(observed, now);
+    let any = restore_request_for_current_outage("BACKUP", observed, now);
     let revision =
         backed_up_revision(observed).filter(|_| is_continuous_backup_revision_known(observed));
     let what = match (&restore, revision) {
@@ -310,7 +311,7 @@ fn advice_without_survivor(
             "no member with data answers. Bring back a member's node or volume. If you cannot, \
              {from_store}{}",
             match has_never_served(observed) {
-                true => NEVER_SERVED_HINT.to_owned(),
+                true => RECREATE_UNUSED_CLUSTER_HINT.to_owned(),
                 false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
             }
         ),
@@ -359,7 +360,7 @@ fn advice_with_survivor(
         start = format!("{warning}. {}", capitalize(&start));
     }
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
-        (revision, restorable.highest_revision(), latest_backup_restore_request(observed, now))
+        (revision, restorable.highest_revision(), restore_request_for_latest_backup(observed, now))
     {
         let message = format!(
             "{start}, restore revision {stored} from the backup store: {}. The surviving member \
@@ -368,7 +369,7 @@ fn advice_with_survivor(
             restore.kubectl_command(identity)
         );
         let advice = Advice { message, approvals: vec![restore, recovery] };
-        return prepend_remove_externals_advice(identity, observed, advice);
+        return prepend_external_removal_step(identity, observed, advice);
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_continuous_backup_revision_known(observed) => {
@@ -419,23 +420,27 @@ fn is_continuous_backup_revision_known(observed: &Observed) -> bool {
         || observed.backups.as_ref().is_none_or(|it| it.options.continuous.is_none())
 }
 
-fn latest_backup_restore_request(observed: &Observed, now: Timestamp) -> Option<Approval> {
+fn restore_request_for_latest_backup(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
     let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
     let target = if is_elsewhere { name } else { LATEST_RESTORE_TARGET };
-    Some(current_outage_restore_request(target, observed, now))
+    Some(restore_request_for_current_outage(target, observed, now))
 }
 
 /// Returns a `restore` annotation for `backup` that is valid only during the current outage. If the user applies it
 /// after the cluster has recovered, it rolls nothing back.
-fn current_outage_restore_request(backup: &str, observed: &Observed, now: Timestamp) -> Approval {
-    outage_restore_request(backup, observed, outage_start(observed).unwrap_or(now))
+fn restore_request_for_current_outage(
+    backup: &str,
+    observed: &Observed,
+    now: Timestamp,
+) -> Approval {
+    restore_request_for_outage(backup, observed, outage_start(observed).unwrap_or(now))
 }
 
 /// Builds a `restore` annotation for `backup` that is valid during only one outage. `outage_time` identifies that
 /// outage, and can be any time within it.
-pub(in crate::plan) fn outage_restore_request(
+pub(in crate::plan) fn restore_request_for_outage(
     backup: &str,
     observed: &Observed,
     outage_time: Timestamp,

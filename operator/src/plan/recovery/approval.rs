@@ -69,7 +69,10 @@ pub(crate) fn highest_commit_index(observed: &Observed) -> Option<u64> {
 /// Whether quorum has been lost for at least `MIN_OUTAGE_PERIOD`. The `Available` condition alone cannot show this: it
 /// may have turned `False` earlier for another reason, such as a stop or a full database. Each unresponsive member's
 /// `lastSeen` must therefore be that old too.
-pub(in crate::plan) fn has_outage_lasted_min_period(observed: &Observed, now: Timestamp) -> bool {
+pub(in crate::plan) fn is_outage_long_enough_for_recovery(
+    observed: &Observed,
+    now: Timestamp,
+) -> bool {
     let long = |since: &Time| now.duration_since(since.0) >= MIN_OUTAGE_PERIOD;
     let available = observed.status.conditions.iter().find(|it| it.type_ == AVAILABLE);
     let is_lost = available.is_some_and(|it| {

@@ -19,8 +19,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     advice::{Advice, deleted_claim_advice, external_login_failure_advice, quorum_loss_advice},
     approval::{
-        has_outage_lasted_min_period, has_survivor_lost_data, is_force_new_cluster_set,
-        is_new_outage, member_with_force_new_cluster, next_recovery_approval_value,
+        has_survivor_lost_data, is_force_new_cluster_set, is_new_outage,
+        is_outage_long_enough_for_recovery, member_with_force_new_cluster,
+        next_recovery_approval_value,
     },
 };
 use crate::{
@@ -69,7 +70,7 @@ pub(in crate::plan) fn plan(
     let may_act = !led
         && elsewhere.is_none()
         && observed.others.reports().next().is_none()
-        && (loss.is_permanent() || has_outage_lasted_min_period(observed, now));
+        && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
     let expected = next_recovery_approval_value(&observed.status);
     let is_given = desired.recovery_token == expected && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
@@ -136,7 +137,7 @@ fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> 
     let earlier = pre_recovery_pod_uid(observed);
     let mut plan = plan_force_new_cluster(desired, observed, ordinal, id, earlier);
     plan.replicas = Some(replicas.max(ordinal + 1));
-    plan.action = retain_other_volumes(desired, observed, ordinal)
+    plan.action = retain_non_survivor_volumes(desired, observed, ordinal)
         .or_else(|| restart_with_force_new_cluster(observed, ordinal, id, earlier, now))
         .or_else(|| restart_dropped_member_pod(observed, ordinal));
     Some(plan)
@@ -185,7 +186,7 @@ fn restart_with_force_new_cluster(
                 || (pod.joined && ran >= SURVIVOR_SERVING_TIMEOUT)
         }
         // The configuration may need something that only the current pod template has, such as a mount.
-        (None, None) => template::differs_from_synced_template(observed, pod),
+        (None, None) => template::differs_from_stateful_set_template(observed, pod),
         (Some(_), None) => false,
     };
     restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
@@ -207,14 +208,14 @@ fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Acti
 /// Returns a reason to wait until the counter `status.recoveries` includes the quorum recovery in progress. Raising
 /// that counter uses up the user's approval, so that the approval cannot start a second recovery.
 pub(in crate::plan) fn wait_until_recovery_is_recorded(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let (ordinal, _, recovery) = survivor_ordinal_id_and_recovery(cluster)?;
+    let (ordinal, _, recovery) = find_recovering_member(cluster)?;
     let counted = cluster.observed.status.recoveries >= recovery;
     let member = cluster.desired.identity.member_name(ordinal);
     (!counted).then_some(Waiting::Recovering { member, trouble: None })
 }
 
 /// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
-fn survivor_ordinal_id_and_recovery(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
+fn find_recovering_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
         Some((*ordinal, member.id, recovery))
@@ -223,7 +224,7 @@ fn survivor_ordinal_id_and_recovery(cluster: &Cluster<'_>) -> Option<(u32, u64, 
 
 /// Ends a recovery by restarting the survivor without `force-new-cluster`.
 pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
-    let Some((ordinal, id, _)) = survivor_ordinal_id_and_recovery(cluster) else {
+    let Some((ordinal, id, _)) = find_recovering_member(cluster) else {
         return RuleOutcome::Settled;
     };
     let member = cluster.desired.identity.member_name(ordinal);
@@ -262,7 +263,7 @@ pub(in crate::plan) fn refresh_survivor_config(
     observed: &Observed,
 ) -> Option<Task> {
     let cluster = Cluster::from_membership(desired, observed, observed.membership.members()?)?;
-    let (ordinal, ..) = survivor_ordinal_id_and_recovery(&cluster)?;
+    let (ordinal, ..) = find_recovering_member(&cluster)?;
     let pod = observed.pods.get(&ordinal).filter(|pod| !pod.refreshed && !pod.terminating)?;
     let is_pinned = would_pod_deletion_lose_data(desired, observed, ordinal);
     let (pod, uid) = (desired.identity.member_name(ordinal), pod.uid.clone());
@@ -271,7 +272,7 @@ pub(in crate::plan) fn refresh_survivor_config(
 
 /// Returns an action that protects the next unprotected volume from deletion during a quorum recovery. Every member's
 /// volume except that of `survivor` is protected in turn, because it may hold writes that the survivor lacks.
-pub(in crate::plan) fn retain_other_volumes(
+pub(in crate::plan) fn retain_non_survivor_volumes(
     desired: &Desired,
     observed: &Observed,
     survivor: u32,
@@ -288,11 +289,11 @@ pub(in crate::plan) fn retain_other_volumes(
     let mut undecided = claims.filter(|(_, it)| it.kept.is_none() && !it.terminating && it.bound);
     let found = undecided.find(|(ordinal, claim)| holds_data(**ordinal, claim));
     let found = found.map(|(ordinal, claim)| retain_volume(*ordinal, claim));
-    found.or_else(|| retain_deleted_volume(desired, observed, Some(survivor)))
+    found.or_else(|| retain_volume_of_deleted_pvc(desired, observed, Some(survivor)))
 }
 
 /// Protects the volume behind a terminating PVC. Kubernetes would otherwise delete the volume when its pod stops.
-pub(in crate::plan) fn retain_deleted_volume(
+pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     desired: &Desired,
     observed: &Observed,
     except: Option<u32>,

@@ -16,7 +16,7 @@ use crate::{
 ///
 /// Do not reword it. Older CRDs have no `status.restore`, so the operator detects the abort by this text (see
 /// `legacy_messages::is_restore_being_reverted`).
-const REVERTING_MESSAGE: &str =
+const ABORTING_RESTORE_MESSAGE: &str =
     "taken back: the cluster starts as it was once the first member has stopped";
 
 /// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
@@ -30,7 +30,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::restore_in_progress_plan(None, Some(REVERTING_MESSAGE.to_owned()), false)
+        ..restore::restore_in_progress_plan(None, Some(ABORTING_RESTORE_MESSAGE.to_owned()), false)
     })
 }
 

@@ -68,10 +68,10 @@ pub(in crate::plan) fn plan(
         // Members that were stopped for the restore must not restart because of a transient API error.
         return Some(restore::restore_in_progress_plan(None, view.source.clone().err(), false));
     }
-    let source = ready_restore_source(desired, observed)?;
+    let source = restore_source_if_ready(desired, observed)?;
     if runs {
         if source.unsaved
-            && let Some(keep) = recover::retain_deleted_volume(desired, observed, None)
+            && let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None)
         {
             return Some(Plan { action: Some(keep), ..restoring() });
         }
@@ -84,7 +84,7 @@ pub(in crate::plan) fn plan(
         return Some(with_abort_hint(blocked));
     }
     if source.unsaved
-        && let Some(keep) = recover::retain_other_volumes(desired, observed, 0)
+        && let Some(keep) = recover::retain_non_survivor_volumes(desired, observed, 0)
     {
         return Some(Plan { action: Some(keep), ..restoring() });
     }
@@ -103,7 +103,7 @@ pub(in crate::plan) fn plan(
 
 /// Whether an in-place restore has configured member 0 to run on the restored data, but there is no quorum yet.
 fn awaits_restored_member(desired: &Desired, observed: &Observed) -> bool {
-    lost_data::configured_restore_ids(desired, observed).is_some()
+    lost_data::restored_ids_in_member_config(desired, observed).is_some()
         && !observed.membership.is_quorum_confirmed()
 }
 
@@ -161,7 +161,7 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
 
 /// Returns the source of an in-place restore that may stop the members now: the pre-restore backup is done, and nothing
 /// else blocks the restore.
-pub(in crate::plan) fn ready_restore_source<'a>(
+pub(in crate::plan) fn restore_source_if_ready<'a>(
     desired: &Desired,
     observed: &'a Observed,
 ) -> Option<&'a RestoreSource> {
@@ -261,7 +261,7 @@ pub(in crate::plan) fn pending_restore_wait_reason(
 /// Returns the new cluster ID after an in-place restore, if etcd already reports that ID but the status does not.
 pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
-    let (expected, _) = lost_data::configured_restore_ids(desired, observed)?;
+    let (expected, _) = lost_data::restored_ids_in_member_config(desired, observed)?;
     (*cluster_id == expected).then_some(expected)
 }
 

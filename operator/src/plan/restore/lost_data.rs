@@ -14,7 +14,7 @@ use crate::{
     plan::{
         Plan,
         membership::data_loss,
-        recovery::advice::{SAVE_DATA_FIRST_HINT, outage_restore_request},
+        recovery::advice::{SAVE_DATA_FIRST_HINT, restore_request_for_outage},
         restore,
     },
     resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},
@@ -38,7 +38,7 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
         return None;
     }
     let request = timestamp_for_retry_request(observed, pod)
-        .map(|time| outage_restore_request(&source.backup, observed, time));
+        .map(|time| restore_request_for_outage(&source.backup, observed, time));
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
     let advice = command.map(|command| format!(". To restore again: {command}"));
     let problem = format!(
@@ -61,7 +61,7 @@ pub(in crate::plan) fn is_retry_approved(desired: &Desired, observed: &Observed)
 }
 
 /// Returns the new cluster ID and member ID of an in-place restore, once member 0's configuration file uses them.
-pub(in crate::plan) fn configured_restore_ids(
+pub(in crate::plan) fn restored_ids_in_member_config(
     desired: &Desired,
     observed: &Observed,
 ) -> Option<(u64, u64)> {
@@ -87,7 +87,7 @@ fn detect_lost_restored_data<'a>(
     observed: &'a Observed,
 ) -> Option<(&'a RestoreSource, Option<&'a PodView>)> {
     let (source, (_, member)) =
-        (restore_source(observed)?, configured_restore_ids(desired, observed)?);
+        (restore_source(observed)?, restored_ids_in_member_config(desired, observed)?);
     let pod = observed.pods.get(&0).filter(|pod| !pod.terminating);
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let is_lost = match claim.and_then(|it| it.restored.as_deref()) {

@@ -11,7 +11,7 @@ pub(in crate::plan) fn describe_downgrade_wait(to: EtcdVersion) -> String {
 }
 
 /// Returns the storage version of the first member database that is too new for etcd `version` to open, if any.
-pub(in crate::plan) fn too_new_storage_version(
+pub(in crate::plan) fn find_unsupported_storage_version(
     observed: &Observed,
     version: EtcdVersion,
 ) -> Option<EtcdVersion> {

@@ -5,7 +5,9 @@
 
 use jiff::Timestamp;
 
-use super::database_format::{describe_downgrade_wait, downgrade_target, too_new_storage_version};
+use super::database_format::{
+    describe_downgrade_wait, downgrade_target, find_unsupported_storage_version,
+};
 use crate::{
     observe::Observed,
     plan::{
@@ -76,5 +78,5 @@ pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> b
     // The databases of external members are not prepared, and a new member of the earlier release could not join them.
     let has_external = observed.recorded_external_members(&desired.identity).next().is_some();
     (has_started || all_answer && !has_external)
-        && too_new_storage_version(observed, downgrade.to).is_none()
+        && find_unsupported_storage_version(observed, downgrade.to).is_none()
 }

@@ -40,13 +40,13 @@ fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
     let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
     let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
-    can_replace_to_shrink(desired, claim)
+    can_replace_with_smaller_pvc(desired, claim)
         && largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
         && claim.requested.as_ref().is_some_and(exceeds_spec)
         && claim.capacity.as_ref().is_none_or(exceeds_spec)
 }
 
-fn can_replace_to_shrink(desired: &Desired, claim: &ClaimView) -> bool {
+fn can_replace_with_smaller_pvc(desired: &Desired, claim: &ClaimView) -> bool {
     is_replacement_allowed(desired)
         && originally_requested_class_and_size(claim)
             .is_none_or(|(_, size)| size != desired.storage_size.0)
@@ -92,7 +92,8 @@ fn claim_template(observed: &Observed) -> Option<&ClaimView> {
 /// Whether the StatefulSet's volume claim template would create PVCs other than those that the spec asks for.
 pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &Observed) -> bool {
     claim_template(observed).is_some_and(|template| {
-        let size = template.requested.as_ref().filter(|_| can_replace_to_shrink(desired, template));
+        let size =
+            template.requested.as_ref().filter(|_| can_replace_with_smaller_pvc(desired, template));
         desired.storage_class.is_some() && has_outdated_storage_class(desired, template)
             || size.is_some_and(|size| quantity::is_less(size, &desired.storage_size))
             || is_oversized(desired, template) && can_shrink(desired, observed)
@@ -116,7 +117,7 @@ pub(in crate::plan) fn is_storage_class_change_reverted(
 
 /// Whether `claim` is unbound and has a StorageClass that neither the spec nor the volume claim template names any
 /// more. Such a PVC has no data, and may never be bound.
-pub(in crate::plan) fn is_unbound_with_old_class(
+pub(in crate::plan) fn is_unbound_with_old_storage_class(
     desired: &Desired,
     observed: &Observed,
     claim: &ClaimView,
