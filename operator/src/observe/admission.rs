@@ -79,7 +79,7 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
     Some(owner)
 }
 
-/// Error message fragments that mean that a dry run is forbidden or unsupported, not that the object is invalid.
+/// Fragments of the API errors for a forbidden or unsupported dry run. Such errors say nothing about the object.
 const DRY_RUN_UNAVAILABLE_ERRORS: [&str; 2] =
     ["cannot create resource", "does not support dry run"];
 

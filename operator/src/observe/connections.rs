@@ -183,8 +183,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Connects to the member at `url`, and logs in with the password if a login is due. If none is due, the returned
-    /// outcome is `Admitted`, as for a successful login.
+    /// Connects to the member at `url`, and logs in with the password if necessary. The outcome is `Admitted` if the
+    /// login succeeded or was not needed.
     pub(super) async fn connect_and_log_in(
         &self,
         dial: &dyn Dial,

@@ -36,8 +36,8 @@ pub struct ExternalMembers {
     pub urls: BTreeSet<String>,
     /// Status report or error, by client URL.
     pub answers: BTreeMap<String, Result<MemberStatusResponse, String>>,
-    /// Client URLs where etcd responded but the login failed. The credentials may still be right, because a login needs
-    /// quorum.
+    /// Client URLs where etcd responded but the login failed. The cause is not always a wrong password: logins also
+    /// fail without quorum.
     pub locked: BTreeSet<String>,
     /// IDs of the members that the `remove-members` annotation approves for removal.
     pub dismissed: BTreeSet<u64>,
@@ -138,8 +138,8 @@ impl ExternalMembers {
     }
 }
 
-/// Whether the API server seems to have pruned `status.guest` because the installed CRD is too old to have that field.
-/// The field records that this cluster joined an external one.
+/// Whether `status.guest`, which records that this cluster joined an existing one, seems to have been lost. The API
+/// server prunes that field if the installed CRD is too old.
 pub(super) fn is_join_flag_pruned_by_old_crd(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -1,6 +1,6 @@
-//! Checks, by reading only, that the operator and the new members will be admitted to a cluster that is to be joined.
+//! Read-only checks before a join: does the existing etcd cluster accept our credentials and peer certificates?
 //!
-//! Invariants: these checks run only after the join is permitted, because they dial peer URLs and list users.
+//! Invariants: the checks dial peer URLs and list etcd users, so they run only after `join_permission` allows the join.
 
 use std::collections::BTreeMap;
 

@@ -30,9 +30,9 @@ use crate::{
 enum JoinDenied {
     #[error(
         "the target cluster belongs to an EtcdCluster in another namespace, whose owner must \
-         approve the join with an annotation. If that annotation already lists other clusters, \
-         append `,{joiner}` to its value. To approve: `kubectl annotate etcdcluster {target} \
-         {ALLOW_JOIN_ANNOTATION}={joiner}`"
+         approve the join with `kubectl annotate etcdcluster {target} \
+         {ALLOW_JOIN_ANNOTATION}={joiner}`. If that annotation already lists other clusters, \
+         append `,{joiner}` to its value instead"
     )]
     NoConsent { target: String, joiner: String },
     #[error(

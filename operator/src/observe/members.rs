@@ -80,7 +80,7 @@ pub async fn observe_etcd_members(
     observed
 }
 
-/// Records how much data each member and the change log hold, which decides the advice after a loss of quorum.
+/// Records how recent the data is on each member and in the continuous backup. Used for advice after quorum loss.
 async fn observe_recoverable_revisions(observed: &mut Observed, dial: &dyn Dial) {
     let (metrics, logged) = futures::join!(
         scrape_metrics(observed, dial, [APPLIED_INDEX_METRIC, REVISION_METRIC]),
@@ -219,8 +219,8 @@ async fn fetch_status(
 
 /// Reads the member list with a linearizable read. Tries the leader first, then the other voters that see a leader.
 ///
-/// `needs_login` holds the ordinals of the members that demanded a login. They are asked only whether there is a
-/// quorum.
+/// `needs_login` holds the ordinals of the members that require a login. They do not reveal the member list, but can
+/// still confirm that there is a quorum.
 async fn fetch_membership(
     observed: &Observed,
     needs_login: &[u32],

@@ -148,8 +148,7 @@ pub struct Observed {
     /// The most recently deleted EtcdCluster with this name whose PVCs still exist. `None` if the user has chosen to
     /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
     pub earlier: Option<DeletedCluster>,
-    /// Any older deleted EtcdClusters with this name whose PVCs still exist. The most recent one is in the field
-    /// `earlier`.
+    /// The deleted EtcdClusters with this name that left PVCs behind, except the most recent one (see `earlier`).
     pub still_earlier: Vec<DeletedCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
@@ -298,8 +297,8 @@ pub struct ClaimView {
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The name of a data directory that is left over from before an in-place restore. Set only if the directory was
-    /// backed up, so that the next restore may delete it.
+    /// The name of an old data directory that an in-place restore left on this volume. Set only if a backup has that
+    /// data, in which case the next restore may delete the directory.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
@@ -480,8 +479,8 @@ impl Observed {
 
     /// Whether the status lists a voter that this operator does not run.
     ///
-    /// While no external member responds, voters whose removal the user has approved are ignored. They are still listed
-    /// only because removing them needs a quorum.
+    /// Exception: if all external members are down, a voter that the user has approved for removal does not count. Such
+    /// a voter is still listed only because its removal needs a quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let mut urls = self.recorded_external_members(identity).flat_map(|it| &it.endpoints);

@@ -45,7 +45,7 @@ pub struct UnownedObject {
     pub owner: String,
 }
 
-/// How [`UnownedObject::owner`] ends if an earlier EtcdCluster orphaned the object.
+/// The suffix of [`UnownedObject::owner`] for an object whose EtcdCluster was deleted with `--cascade=orphan`.
 const ORPHANED_OWNER_SUFFIX: &str = "which was deleted with `--cascade=orphan`";
 
 impl UnownedObject {
@@ -54,8 +54,9 @@ impl UnownedObject {
         if !self.owner.ends_with(ORPHANED_OWNER_SUFFIX) {
             return "";
         }
-        ". The earlier cluster's members may still be running unmanaged. To keep their data, set \
-         spec.bootstrap.join or spec.bootstrap.restore in an EtcdCluster with another name"
+        ". The earlier cluster's members may still be running unmanaged. To keep their data, \
+         create an EtcdCluster with another name that joins them (spec.bootstrap.join) or \
+         restores their backup (spec.bootstrap.restore)"
     }
 }
 

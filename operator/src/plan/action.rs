@@ -254,7 +254,7 @@ impl fmt::Display for RestartReason {
                 "this member and another are deadlocked, each waiting for the other to start"
             }
             Self::Locked => {
-                "the member must load a new CA now that the old CAs' private keys are lost"
+                "the member must load a new CA (the private keys of the old CAs are lost)"
             }
             #[expect(deprecated)]
             Self::SecondCluster => {
@@ -266,8 +266,8 @@ impl fmt::Display for RestartReason {
 }
 
 impl Action {
-    /// Describes the action for users. Unlike `Display`, it refers to members by name instead of by ordinal.
-    /// It also introduces a reason with "because", so that the text can follow a colon.
+    /// Describes the action for users, such as "restart the pod of member demo-1, because its template is outdated".
+    /// Unlike `Display`, it uses member names, and "because" instead of a colon.
     pub(crate) fn describe(&self, identity: &ClusterIdentity) -> String {
         let name = |ordinal: u32| identity.member_name(ordinal);
         let mut text = String::new();

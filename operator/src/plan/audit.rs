@@ -22,7 +22,7 @@ pub enum AuditFinding {
     /// The plan removes a voter although the remaining responsive voters would not form a quorum.
     #[error("removing member {id:x} would leave only {left} of {voters} voters responding")]
     Quorum { id: u64, left: usize, voters: usize },
-    /// The plan scales the StatefulSet below a member's ordinal.
+    /// The plan scales the StatefulSet down so far that a current member loses its pod.
     #[error(
         "scaling to {replicas} pods would leave the member with ordinal {ordinal} without a pod"
     )]

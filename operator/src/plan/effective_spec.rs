@@ -50,8 +50,8 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
 
 /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
 ///
-/// Also true if only a change of the etcd version is postponed ([`EffectiveSpec::PendingOn`]). To apply the other
-/// edits, the controller then plans with a copy of the spec that has the old version.
+/// Also true if only the etcd version is postponed ([`EffectiveSpec::PendingOn`]). The other edits still take effect,
+/// because the controller then plans with a copy of the spec that has the old version.
 pub(super) fn keeps_current_pod_template(
     desired: &Desired,
     observed: &Observed,

@@ -1,6 +1,6 @@
 //! Quorum safety checks: whether enough healthy voters remain after a step.
 //!
-//! Invariants: the gate is computed once per reconcile, and every step that changes voters consults it.
+//! Invariants: a [`QuorumGate`] is computed once per reconcile, and every step that changes voters must pass it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,8 +118,8 @@ impl QuorumGate {
         Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
     }
 
-    /// Whether the unhealthy voter `id` may be restarted to repair it. Always true if the voter sees no leader. If it
-    /// does see one, quorum may depend on its vote, so all other voters must see a leader too.
+    /// Whether the unhealthy voter `id` can be restarted safely. A voter without a leader always can. A voter with a
+    /// leader still counts towards quorum, so it is restarted only if all other voters have a leader too.
     #[must_use]
     pub fn can_restart_unhealthy(&self, id: u64) -> bool {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()
@@ -147,7 +147,7 @@ fn agrees_on_leader(report: &MemberStatusResponse, leader: Option<u64>) -> bool 
     report.leader.is_some() && report.leader == leader
 }
 
-/// Returns the IDs of the members that respond and whose pods are neither terminating nor have turned unready. During a
+/// Returns the IDs of the responding members, except those whose pod is terminating or has become unready. During a
 /// `CORRUPT` alarm, readiness is ignored, because the alarm makes every member's readiness probe fail
 /// (`activeAlarmCheck` in etcd's `health.go`).
 fn serving_members(observed: &Observed) -> BTreeSet<u64> {

@@ -101,7 +101,7 @@ pub struct Plan {
     pub tasks: Vec<Task>,
     /// Why the operator cannot make further progress, if it is waiting.
     pub waiting: Option<Waiting>,
-    /// Name of the rule that chose the action, or else of the rule that is waiting.
+    /// Name of the planner rule that produced `action`. Without an action, the rule that produced `waiting`.
     pub rule: Option<&'static str>,
 }
 
@@ -176,8 +176,8 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     plan
 }
 
-/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore that has no other step to take. If the
-/// restored member fails to start, the user can thus fix the spec and have the pod recreated from it.
+/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, unless the plan already has a step. This
+/// lets the user fix a restored member that fails to start by editing the spec.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {

@@ -1,4 +1,4 @@
-//! The names of actions, waiting reasons and the rules outside `rules::RULES`, as used in the `planned` log event.
+//! Names for the `planned` log event: of actions, of waiting reasons, and of planner rules not in `rules::RULES`.
 
 use super::{Action, Waiting};
 
@@ -37,7 +37,7 @@ variant_names! {
     BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses, RemovalBeforeRollout,
 }
 
-/// Defines a constant for each rule outside `RULES`, and lists them for [`rule_names`](super::rule_names).
+/// Defines name constants for the planner rules not in the `RULES` table. See [`rule_names`](super::rule_names).
 macro_rules! other_rules {
     ($($constant:ident = $name:literal;)+) => {
         $(pub(super) const $constant: &str = $name;)+

@@ -15,7 +15,7 @@ use crate::{
 pub enum Precondition {
     /// The scale-down that removes the member with this ID is still requested, and no other member's PVC is deleted.
     IsTooMany(u64),
-    /// The evidence that the member with this ordinal has lost its data is unchanged.
+    /// The member with this ordinal still shows the same evidence of data loss.
     IsLost(u32, DataLoss),
     /// The user still approves removing the external member with this ID, and all other members have a leader.
     IsDismissed(u64),
@@ -101,8 +101,8 @@ impl Action {
 
 /// Returns the preconditions for adding a learner.
 ///
-/// The cache may show a responding member without a usable PVC. The API server must confirm each such case, because a
-/// stale cache could make the operator replace an intact member.
+/// If the cache shows that a responding member has no usable PVC, the API server must confirm that first. Otherwise a
+/// stale cache could make the operator add a replacement for an intact member.
 fn preconditions_for_adding_learner(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());

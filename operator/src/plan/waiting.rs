@@ -26,10 +26,10 @@ const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
 /// The `why` of [`Waiting::MembershipUnknown`] if the external members have formed a new cluster. It is the whole
 /// message, because a majority does respond in that case.
-pub(super) const EXTERNALS_REBOOTSTRAPPED_MESSAGE: &str = "the external members have less data than \
-    the managed members and no longer list them as peers, so the operator makes no changes. The \
-    external members probably lost their volumes and bootstrapped again. Stop them, or point \
-    clients at this EtcdCluster";
+pub(super) const EXTERNALS_REBOOTSTRAPPED_MESSAGE: &str = "the external members probably lost \
+    their volumes and bootstrapped again. They have less data than this EtcdCluster's members and \
+    no longer list them as peers. The operator makes no changes. Stop the external members, or \
+    point clients at this EtcdCluster";
 
 /// The reason why the planner cannot make progress right now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -326,7 +326,8 @@ impl Waiting {
                 Step,
                 message!(
                     "the rollout is blocked, because the external members ({members}) run another \
-                     minor version than spec.version. To continue, make the versions match{}",
+                     minor version than spec.version. To continue, change their version or \
+                     spec.version so that the two match{}",
                     format_if_present(command, |command| format!(
                         ". Or point clients at this cluster, make sure that the external members \
                          will not be restarted, and remove them: {command}"
@@ -354,9 +355,10 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "volumes of {wanted} are too small for the database of about {} MiB, plus the WAL \
-                     and the copy that defragmentation needs. Set spec.storage.size back to {has}. \
-                     Alternatively, shrink the database: delete keys, compact and defragment",
+                    "volumes of {wanted} are too small for the database of about {} MiB. A volume \
+                     also needs room for the WAL and for defragmentation. Set spec.storage.size \
+                     back to {has}. Alternatively, shrink the database: delete keys, compact and \
+                     defragment",
                     round_to_leading_digit(bytes.unsigned_abs() >> 20)
                 ),
             ),
@@ -364,9 +366,9 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. As a safeguard, the \
-                     operator shrinks only volumes that matched the spec before. First \
-                     set spec.storage.size to {has}. If you want smaller volumes, wait until the \
+                    "the spec asks for {wanted}, but the volumes have {has}. This difference may \
+                     be unintended, so the operator does not shrink them. First set \
+                     spec.storage.size to {has}. If you want smaller volumes, wait until the \
                      cluster is Ready, then lower the size again"
                 ),
             ),
@@ -374,10 +376,10 @@ impl Waiting {
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. As a safeguard, \
-                     the operator migrates only volumes that matched the spec before. First set \
-                     spec.storage.storageClassName to {has}. To migrate, wait until the cluster is \
-                     Ready, then change the field again"
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. This \
+                     difference may be unintended, so the operator does not migrate them. First \
+                     set spec.storage.storageClassName to {has}. To migrate, wait until the \
+                     cluster is Ready, then set the field to {wanted} again"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
@@ -401,10 +403,10 @@ impl Waiting {
                 "ManagedByNewerOperator",
                 Step,
                 message!(
-                    "a newer operator release wrote the pod template. An older release is managing the \
-                     members and leaves the template unchanged. If you are upgrading, stop the older \
-                     operator. If you are rolling back on purpose, remove the \
-                     annotation etcd.etcd.io/rendering from the StatefulSet"
+                    "a newer operator release wrote the pod template, so the older operator that \
+                     now manages this cluster leaves the template unchanged. If you are \
+                     upgrading, stop the older operator. If you are rolling back on purpose, \
+                     remove the annotation etcd.etcd.io/rendering from the StatefulSet"
                 ),
             ),
             Self::Stopping => (
@@ -444,7 +446,7 @@ impl Waiting {
                      that the external members ({others}) will not be restarted, then remove them: \
                      {word}",
                     if *alone {
-                        ", whose quorum does not depend on the new members yet"
+                        ". The external members still have quorum on their own"
                     } else {
                         ""
                     }
@@ -454,10 +456,10 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "the new member has all data, but is a learner and serves no requests until you approve the \
-                     removal of the external members ({others}). Make sure that those members \
-                     will not be restarted. Then run {word} and immediately point clients at this \
-                     cluster"
+                    "the new member has all data. It remains a learner and serves no requests \
+                     until you approve the removal of the external members ({others}). Make sure \
+                     that those members will not be restarted. Then run {word} and immediately \
+                     point clients at this cluster"
                 ),
             ),
             Self::BackupBeforeRemoval { backup, trouble, command } => (
@@ -490,10 +492,11 @@ impl Waiting {
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "cannot scale to 0: handing the cluster over needs {ours} external voters, but it has \
-                     only {others}. Add external voters. If another EtcdCluster runs them, \
-                     follow the steps in its status. To stop the cluster instead, first \
-                     set spec.size back to {ours} and remove the external members"
+                    "cannot scale to 0: the external members would take over the cluster. That \
+                     needs {ours} external voters, but the cluster has only {others}. Add \
+                     external voters (if another EtcdCluster runs them, see its status). To stop \
+                     the cluster instead, first set spec.size back to {ours} and remove the \
+                     external members"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -590,12 +593,11 @@ fn leftover_pvcs_message(
         format!(". An even earlier cluster with the UID {uid} also left PVCs: {claims}")
     });
     format!(
-        "an earlier cluster named {name} left PVCs behind ({claims}). The operator neither \
-         creates nor restores the cluster until you decide whether to reuse these PVCs.{fewer} To reuse \
-         their data: `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {USE_VOLUMES_ANNOTATION}={uid}`. To keep the PVCs but start without their data: \
-         `kubectl annotate etcdcluster {name} -n {namespace} --overwrite \
-         {START_EMPTY_ANNOTATION}={uid}`{}",
+        "an earlier cluster named {name} left PVCs behind ({claims}). The new cluster starts only \
+         after you decide whether to reuse them.{fewer} To reuse their data: `kubectl annotate \
+         etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. To keep \
+         the PVCs but start without their data: `kubectl annotate etcdcluster {name} -n \
+         {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
         others.collect::<String>()
     )
 }

@@ -157,8 +157,8 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
 
 /// Computes the `Ready` condition. It is true if the cluster is `Running` and available, or if it is `Stopped`.
 ///
-/// Deriving the condition from `phase` keeps the two consistent. For example, one briefly unavailable member changes
-/// neither of them, and sets only `Degraded`.
+/// The condition is derived from `phase`, so the two always agree. A brief outage of one member affects only the
+/// `Degraded` condition.
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
@@ -205,8 +205,8 @@ fn paused_or_restoring_message(
 
 /// Whether the status should report the cluster as scaled to 0.
 ///
-/// `spec.size` must be 0. The cluster is not stopped yet while a member's data is on a terminating PVC. If there are
-/// external voters, this operator's pods must also be gone.
+/// True if `spec.size` is 0, with two exceptions: a member still runs on a deleted PVC, or this operator's pods are
+/// still handing the cluster over to external voters.
 fn is_cluster_stopped(desired: &Desired, observed: &Observed) -> bool {
     let leaves =
         external_members::has_external_voters(desired, observed) && !observed.pods.is_empty();
@@ -278,8 +278,8 @@ fn available_condition(
     new_condition(AVAILABLE, false, reason, message)
 }
 
-/// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members. That
-/// wait no longer counts once the plan reports permanent quorum loss or a quorum recovery.
+/// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members.
+/// Permanent quorum loss or a quorum recovery ends the wait for those members.
 fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     let is_lost =
         matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));
@@ -310,8 +310,8 @@ fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> Option<Strin
             "the operator defragments members and disarms the alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest etcd patch release. Freeing the space needs defragmentation, which \
-             the operator skips on the current version because it may lose data"
+            "upgrade to the latest etcd patch release. The operator defragments only after that \
+             upgrade, because defragmentation may lose data on the current version"
         }
         Defragmentation::Disabled => {
             "defragment each member, after which the operator disarms the alarm"
@@ -356,8 +356,7 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
 fn paused_condition(desired: &Desired, plan: &Plan) -> Condition {
     let next = plan.on_hold.as_ref().map(|next| next.describe(&desired.identity));
     let next = next.map(|next| format!(". Without the pause, the operator would {next}"));
-    let next =
-        next.or_else(|| plan.waiting.as_ref().map(|it| format!(". Apart from the pause, {it}")));
+    let next = next.or_else(|| plan.waiting.as_ref().map(|it| format!(". Current state: {it}")));
     let message = format!(
         "the cluster is paused: the operator changes no members until you remove the annotation \
          {PAUSED_ANNOTATION}{}",
@@ -471,12 +470,11 @@ fn is_corrupt_member_unknown(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. It is not known \
-    yet which copy is correct, so do not delete any member. Once all members respond, the operator \
-    replaces any member that differs from the majority. If no majority agrees, pick an earlier backup \
-    from `kubectl get etcdbackups` and restore it with the annotation etcd.etcd.io/restore. \
-    If you do not want to restore, save each member's data with `etcdctl snapshot save` and allow writes again with \
-    `etcdctl alarm disarm`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. Any copy \
+    may be the correct one, so do not delete any member. Once all respond, the operator replaces \
+    those that differ from the majority. If no majority agrees, restore a backup (see `kubectl \
+    get etcdbackups`) with the annotation etcd.etcd.io/restore. Or save each member's data with \
+    `etcdctl snapshot save`, then allow writes with `etcdctl alarm disarm`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

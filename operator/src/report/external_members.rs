@@ -69,7 +69,7 @@ fn is_operator_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Whether the etcd cluster belongs to external members rather than to this operator (`status.guest`).
+/// Computes `status.guest`: whether the etcd cluster is someone else's, and the operator only adds members to it.
 ///
 /// This becomes true when the operator joins an existing cluster, or when only external members remain. It stays true
 /// until the last external member is removed.

@@ -109,8 +109,8 @@ fn member_status(
     }
 }
 
-/// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the member
-/// may not be running on the observed PVC. The status then keeps its previous value.
+/// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the observed
+/// PVC might not be the one that the member has mounted. The status then keeps its previous value.
 fn pvc_holding_member_data(
     observed: &Observed,
     ordinal: u32,

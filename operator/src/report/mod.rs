@@ -336,8 +336,8 @@ fn quorum_recovery_count(
 
 /// Returns the highest commit index that the members report while quorum is lost (`status.lostAtIndex`).
 ///
-/// At first the value follows the members' reports, because failing members may still commit an entry. Once the status
-/// asks the user to approve a quorum recovery, the value stays fixed. If the approval expires, it is updated again.
+/// Failing members may still commit an entry, so the value is updated until the status asks the user to approve a
+/// quorum recovery. It then stays fixed, unless the user's approval expires.
 fn commit_index_at_quorum_loss(
     desired: &Desired,
     observed: &Observed,
@@ -397,7 +397,7 @@ fn is_cluster_settled(
         && external_members::managed_voter_counts(desired, observed, gate).0 == size
 }
 
-/// Returns the highest etcd version among the members. The status stands in for members that do not respond.
+/// Returns the highest etcd version among the members. For unresponsive members, uses the version in the status.
 fn highest_member_version(observed: &Observed) -> Option<String> {
     let members = observed.membership.members().unwrap_or_default();
     let reports = members.iter().filter_map(|member| observed.report_by_id(member.id));
@@ -409,8 +409,8 @@ fn highest_member_version(observed: &Observed) -> Option<String> {
     versions.max().map(|version| version.to_string())
 }
 
-/// Returns `status.version`. If an external member has just left, that may be its version, so this returns the recorded
-/// versions of the remaining members instead.
+/// Returns the etcd versions recorded in the status, normally just `status.version`. Right after an external member has
+/// left, that field may be stale, so the remaining members' versions are returned instead.
 fn recorded_member_versions(observed: &Observed) -> Vec<&String> {
     let is_listed = |recorded: &&MemberStatus| {
         let members = observed.membership.members();

@@ -14,7 +14,7 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
-/// The shortest time for which a log archiver stays ready once it has become ready.
+/// The minimum time that the log archiver pod needs to go from ready back to unready.
 const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -50,8 +50,8 @@ struct LatestBackupsState {
     listed: BTreeSet<NamespacedName>,
     /// Per cluster, its UID and the time at which its continuous backup stopped storing writes.
     stalls: BTreeMap<NamespacedName, (String, Timestamp)>,
-    /// When each cluster's log archiver requested a full backup, as `(time on the node's clock, corrected time)`. See
-    /// `clamp_backup_request_time` for the correction.
+    /// When each cluster's log archiver requested a full backup. The first time is from the node's clock. The second is
+    /// corrected for clock skew (see `clamp_backup_request_time`).
     requests: BTreeMap<NamespacedName, (Timestamp, Timestamp)>,
 }
 
@@ -197,12 +197,11 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// Completion state, by name, of the backups taken before the operator removes etcd members that it does not
-    /// manage.
+    /// The backups taken before external members are removed. Maps each backup's name to whether it is complete.
     pub before_removal: BTreeMap<String, bool>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,
-    /// Creation times of the full backups that the log archiver requested. Only times after `last_other` are kept.
+    /// Creation times of the full backups that the log archiver has requested since the last backup of another kind.
     pub for_log: BTreeSet<Timestamp>,
     /// Creation time of the latest complete backup, not counting backups that the log archiver requested.
     pub last_other: Option<Timestamp>,

@@ -44,8 +44,8 @@ const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor:
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// How much older than a restore request a failed pre-restore backup may be, and still belong to that request. An older
-/// backup belongs to an earlier request, so a new one is taken immediately.
+/// A failed pre-restore backup counts as an attempt for a restore request if it was created at most this long before
+/// the request. An older one belongs to an earlier request, so a new backup starts immediately.
 const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Suffix of the `restore` annotation that skips the backup of the current data.
@@ -57,7 +57,7 @@ pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 
 /// Returns `CLUSTER_ID/BACKUP`, the annotation value that links a pre-restore backup to its restore.
 ///
-/// Every restore changes the etcd cluster ID. So a later restore has another value, and takes its own backup.
+/// Every restore changes the etcd cluster ID, so a later restore cannot mistake this backup for its own.
 pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
     let replaces = source.replaces.as_deref().unwrap_or_default();
     format!("{replaces}/{}", source.backup)

@@ -32,8 +32,8 @@ const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// How far back the log archiver's full backups are counted when computing the delay before the next one.
 const BACKOFF_HISTORY_WINDOW: SignedDuration = SignedDuration::from_hours(24);
-/// How long the log archiver must stream writes after a full backup for that backup to count as useful. Useful backups
-/// do not increase the delay before the next one.
+/// If the log archiver runs for this long after a full backup without stalling, that backup no longer counts towards
+/// the back-off between full backups.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 pub(in crate::plan) fn archiver_task(
@@ -77,9 +77,9 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
 
 /// Estimates since when the log archiver has been waiting for a full backup.
 ///
-/// The archiver's request for a backup can be lost when its pod is replaced. So if the pod stays unready while etcd has
-/// quorum, this returns the time at which the pod became unready. Returns `None` otherwise, or if a backup was taken
-/// since then.
+/// The archiver normally requests the backup, but that request can be lost when its pod is replaced. So a pod that
+/// stays unready although etcd has quorum is assumed to be waiting since it became unready. Returns `None` if the pod
+/// is not waiting, or a backup was taken in the meantime.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,

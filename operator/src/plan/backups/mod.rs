@@ -76,7 +76,7 @@ fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
-/// Returns the task that backs up the current data before an in-place restore, to the store that the restore reads.
+/// Returns the task that backs up the current data before an in-place restore. Both use the same backup store.
 fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {

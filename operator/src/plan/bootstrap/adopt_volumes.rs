@@ -19,7 +19,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
         return Some(wait(why));
     }
     let step = RestoreStep::TakeOver { ordinal: *ordinal, claim: next.uid.clone() };
-    let waiting = wait("adoption is in progress, one PVC at a time".to_owned());
+    let waiting = wait("the operator is still adopting the PVCs, one at a time".to_owned());
     Some(Plan { restoring: Some(step), ..waiting })
 }
 
@@ -52,8 +52,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} is a copy of the original PVC, so its data may be from a \
-                     different time than the other members' data. Instead of adopting the PVC, \
+                    "PVC {name} is a copy of the original PVC, so its data may be older or newer \
+                     than the other members' data. Instead of adopting the PVC, \
                      {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }

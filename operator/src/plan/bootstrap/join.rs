@@ -65,9 +65,9 @@ fn join_blocker(
     let EtcdVersion { major, minor, patch } = desired.version;
     if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
         return Some(format!(
-            "the requested etcd version reports learners as ready, so clients would reach members \
-             that cannot serve them. To join, set spec.version to 3.5.{MIN_JOINABLE_3_5_PATCH} or \
-             later"
+            "in the requested etcd version, learners pass the readiness probe, so clients would \
+             reach members that cannot serve them. To join, set spec.version to \
+             3.5.{MIN_JOINABLE_3_5_PATCH} or later"
         ));
     }
     let of_members = target.members.iter().find_map(|member| {

@@ -57,10 +57,9 @@ pub(super) fn peer_access_problem(
     match urls.find(|url| url.starts_with("https://") != identity.secure_peers) {
         Some(url) if identity.secure_peers => {
             return Some(format!(
-                "has a peer URL without TLS ({url}), but the Secret in \
-                 spec.bootstrap.join.secretRef has peer-ca.crt, which turns on peer TLS for the \
-                 new members. Remove peer-ca.crt and peer-ca.key from that Secret, or switch all \
-                 members' peer URLs to TLS"
+                "has a peer URL without TLS ({url}). The new members would use peer TLS, because \
+                 the Secret in spec.bootstrap.join.secretRef has peer-ca.crt. Remove peer-ca.crt \
+                 and peer-ca.key from that Secret, or switch all members' peer URLs to TLS"
             ));
         }
         Some(url) => {
@@ -80,10 +79,10 @@ pub(super) fn peer_access_problem(
              check that the certificate is valid for that host"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
-            "rejects a peer certificate at {url} that the operator signed with peer-ca.key. Check \
-             that the Secret in spec.bootstrap.join.secretRef holds the CA from the member's \
-             --peer-trusted-ca-file. Also run the member without --peer-cert-allowed-cn and \
-             --peer-cert-allowed-hostname"
+            "rejects a peer certificate at {url}, although the operator signed it with \
+             peer-ca.key. Check that the Secret in spec.bootstrap.join.secretRef holds the CA \
+             from the member's --peer-trusted-ca-file. Also run the member without \
+             --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
             "rejects the new members' peer certificate at {url}. Add peer-ca.key to the Secret in \

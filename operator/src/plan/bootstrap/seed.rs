@@ -30,9 +30,8 @@ const STUCK_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Extra time that a seed pod (which initializes a volume) gets to start, compared with a member pod. After that, the
-/// operator makes the kubelet retry the pod. The margin avoids needless retries, which slow down the pod's later
-/// deletion by a second.
+/// Extra delay before the operator makes the kubelet retry a seed pod (which initializes a volume). It is added to the
+/// delay for member pods, because a needless retry makes the seed pod a second slower to delete.
 const SEED_POD_EXTRA_START_TIME: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
@@ -91,7 +90,7 @@ impl fmt::Display for SeedStep {
                  the status",
             ),
             Self::Delete { pods, .. } => {
-                write!(f, "delete {} of the seed pods, which initialize the volumes", pods.len())
+                write!(f, "delete {} of the temporary pods that initialize the volumes", pods.len())
             }
         }
     }
@@ -159,11 +158,11 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Returns the step that bootstraps with fewer members, because some volumes were not initialized in time. A
-    /// majority of the volumes must be initialized.
+    /// Returns the step that bootstraps with fewer members, if a majority of the volumes is initialized and the rest
+    /// have timed out.
     ///
-    /// The other members join later. If their pods started now, they could occupy the nodes that the initialized
-    /// volumes are bound to.
+    /// The omitted members join later. If their pods started now, they could take the only nodes on which the
+    /// initialized volumes can be mounted.
     fn reduce_initial_member_count(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedPodView> = self.seed_pods_with_data().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));

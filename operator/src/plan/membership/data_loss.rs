@@ -113,7 +113,7 @@ pub(in crate::plan) fn detect_data_loss(
 
 /// Whether `pod` runs the newest etcd minor version in the cluster. False without quorum.
 ///
-/// A "version too old" error in such a pod must come from the data on its volume, because no peer is newer.
+/// If such a pod exits because its etcd version is too old, the cause must be newer data on its volume, not a peer.
 fn runs_newest_minor_version(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
@@ -132,8 +132,8 @@ pub(in crate::plan) fn is_running_from_current_pvc(observed: &Observed, ordinal:
     is_mounted && pod.running && pod.joined
 }
 
-/// Whether the pod would keep its PVC from disappearing if the PVC is deleted. Kubernetes keeps a deleted PVC, and so
-/// its data, until the last scheduled pod that uses the PVC is gone.
+/// Whether this pod would block the deletion of its PVC. Kubernetes keeps a terminating PVC and its data as long as a
+/// scheduled pod uses the PVC.
 fn blocks_pvc_deletion(pod: &PodView) -> bool {
     !pod.terminating && (pod.running || pod.node.is_some() || pod.last_exit.is_some())
 }

@@ -19,7 +19,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Adds a replacement, or removes the member on a deleted PVC once its replacement is a voter.
+/// Replaces a member whose PVC was deleted: adds a new member, then removes the old one once the new one is a voter.
 pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
     let Some((ordinal, member)) = next_voter_to_replace(cluster) else {
         return RuleOutcome::Settled;
@@ -124,8 +124,8 @@ fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bo
 
 /// Prevents the restart of a pod whose PVC was deleted, because that would destroy the member's data.
 ///
-/// Any other `action` is returned unchanged. The restart becomes an in-place image update if the container is stopped
-/// and its image is outdated. In all other cases, the restart becomes a reason to wait.
+/// Instead of such a restart, returns an in-place image update if the container is stopped and its image is outdated,
+/// or else a reason to wait. Any other `action` is returned unchanged.
 pub(in crate::plan) fn prevent_data_loss_on_restart(
     desired: &Desired,
     observed: &Observed,
@@ -181,8 +181,8 @@ fn required_restart_reason(
 ) -> Option<&'static str> {
     if lost_ca::trusts_only_lost_cas(observed, pod) {
         return Some(
-            "the member trusts only a CA whose private key was lost, so no replacement member can \
-             connect to it",
+            "it needs a restart to load a new CA, because it trusts only a CA whose private key \
+             was lost. Until then, no replacement member can connect to it",
         );
     }
     let keeps_exiting = !pod.running

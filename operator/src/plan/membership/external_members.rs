@@ -39,10 +39,10 @@ pub(in crate::plan) fn would_external_members_lose_quorum(cluster: &Cluster<'_>)
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
-/// Returns a reason to delay a promotion until the backup for removing the external members is complete.
+/// Returns a reason to wait for a backup before the promotion that takes the majority away from the external voters.
 ///
-/// Applies only to the promotion that would cost the external voters their majority. If the backup failed after that
-/// promotion, the removal would be stuck. Neither the external nor the managed voters would then have their own quorum.
+/// After that promotion, neither the external nor the managed voters have quorum on their own. Removing the external
+/// voters ends this fragile state, but needs the backup. So the backup must succeed first.
 pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);

@@ -26,8 +26,7 @@ const TIMESTAMP_RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 
 /// How long the operator delays the first learner's promotion while it tries to add a second learner.
 ///
-/// etcd rejects new members until the voters have been connected for 5 s. This timeout is well above that, so a
-/// rejection that outlasts it has another cause.
+/// etcd rejects new members until the voters have been connected for 5 s, so this timeout must be well above 5 s.
 const ADD_SECOND_LEARNER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Promotes a learner that has caught up, or removes one that has timed out or is no longer needed. Otherwise waits.

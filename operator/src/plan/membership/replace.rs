@@ -64,8 +64,8 @@ fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
     cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
 }
 
-/// Retains the next volume of a corrupt member if there are several such members. Corruption has then probably spread
-/// through a leader's snapshot. It may have spread to the majority, so that the minority has the only intact data.
+/// If several members seem corrupt, protects their volumes from deletion, one per call. Corruption can spread through a
+/// leader's snapshot. So the majority may be the corrupt side, and these volumes may hold the only intact data.
 fn retain_corrupt_member_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let corrupt = corrupt_ordinals(cluster);
     if corrupt.len() < 2 {

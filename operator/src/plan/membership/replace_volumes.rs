@@ -108,8 +108,8 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod
 /// template from a newer operator.
 ///
-/// Such a block can last indefinitely. The volume replacement therefore gives up its spare member, and lets the status
-/// report the block instead.
+/// These can last indefinitely. So the operator does not keep the extra member that it added for replacing volumes, and
+/// the status reports the blocker.
 fn is_stateful_set_recreation_blocked(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)

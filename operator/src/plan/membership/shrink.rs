@@ -53,8 +53,8 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         None => {
             let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
             let why = format!(
-                "it cannot take over leadership, and neither can any other voter. The scale-down \
-                 cannot remove the leader {name} until one can"
+                "it cannot take over leadership. The scale-down will remove the leader {name} \
+                 once another voter is healthy enough to lead"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })

@@ -25,8 +25,8 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     RuleOutcome::Act(Action::AddLearner { ordinal })
 }
 
-/// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy.
-/// A corrupt member does not wait for other corrupt members, because they never become healthy.
+/// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy. When
+/// removing a corrupt member, other corrupt voters are tolerated, because they will never become healthy.
 pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
     cluster.gate.check_removal(id)?;
     let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);

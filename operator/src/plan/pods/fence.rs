@@ -50,7 +50,8 @@ pub(in crate::plan) fn preserve_fence(
     if stays { member_config::with_startup_blocked(&updated) } else { updated }
 }
 
-/// Restarts the next member whose configuration file is fenced, moving leadership away first.
+/// Stops the next member in the `fenced` annotation, by restarting it with a configuration that makes etcd exit. A
+/// leader transfers leadership first.
 pub(in crate::plan) fn stop_next_fenced_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
     let mut waiting = None;
@@ -84,11 +85,13 @@ fn find_member_to_fence<'a>(
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
     let (ordinal, member) = member.ok_or("there is no such member")?;
     if id == Some(INVALID_MEMBER_ID) {
-        return Err("the text after `/` is not a hexadecimal member ID".to_owned());
+        return Err(
+            "the text after `/` is not a hexadecimal member ID. Write NAME or NAME/ID".to_owned()
+        );
     }
     if id.is_some_and(|id| id != member.id) {
-        return Err("the annotation specifies a member ID, and the member with that ID has been \
-             replaced"
+        return Err("the annotation gives an old member ID (the member with that ID has been \
+            replaced). Update or remove the ID"
             .to_owned());
     }
     check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))

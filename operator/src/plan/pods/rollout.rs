@@ -69,8 +69,8 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
 
 /// Whether the member's PVC is terminating and holds none of the member's data.
 ///
-/// Such a member needs to be replaced, so a rollout must skip it. A restart would fail its precondition that the PVC is
-/// not being deleted. It would be planned again in every reconcile, and block the replacement.
+/// Such a member must be replaced, not restarted. The executor refuses to restart a pod whose PVC is terminating, so a
+/// rollout would retry the restart forever and block the replacement.
 fn is_pvc_terminating_without_data(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
         && !deleted_claim::would_pod_deletion_lose_data(desired, observed, ordinal)
@@ -165,7 +165,10 @@ pub(in crate::plan) fn restart_next_outdated_member(
             return RuleOutcome::Wait(waiting);
         }
         if let Some(ahead) = &cluster.observed.release_waits {
-            return wait(format!("this cluster has its turn after the operator upgrade ({ahead})"));
+            return wait(format!(
+                "this cluster has its turn. The restart is due to an operator upgrade, and must \
+                 wait because {ahead}"
+            ));
         }
     }
     // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
@@ -234,8 +237,8 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
 /// Returns a reason to delay a minor version downgrade until the databases are converted to the older format. The
 /// members would otherwise fail to start.
 ///
-/// Spec validation alone is not enough, because it reads the current version from the status. Right after an upgrade,
-/// the status may still show the old version, so a return to that version does not look like a downgrade.
+/// Spec validation can miss a downgrade that directly follows an upgrade. It compares the spec with the version in the
+/// status, which may still be the version from before the upgrade.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();
@@ -267,7 +270,9 @@ fn upgrade_blocker_if_writes_rejected(cluster: &Cluster<'_>) -> Option<String> {
     let reports = cluster.observed.reports.values().flatten();
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
     let leaves = cluster.desired.version.is_later_minor_than(runs);
-    leaves.then(|| format!("Kubernetes lets the operator {what}. The request was rejected: {why}"))
+    leaves.then(|| {
+        format!("Kubernetes lets the operator {what}. The last attempt was rejected: {why}")
+    })
 }
 
 /// Returns what to wait for before a healthy member may be restarted or defragmented. `None` if every voter is healthy,

@@ -27,8 +27,8 @@ const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this c
      the EtcdCluster again";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
-pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, so do not delete the \
-    pod yet. Deleting the pod would destroy the member's data. First save the data with `etcdctl \
+pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, and the data lasts \
+    only as long as the pod, so do not delete the pod yet. First save the data with `etcdctl \
     snapshot save`. If that command gets no answer, copy `member/snap/db` out of the data \
     directory";
 
@@ -55,7 +55,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
             let steps = learner_restore_advice(desired, observed, &learner);
             advice.message = format!(
-                "{steps}. The following alternative loses more data. {}",
+                "{steps}. There is a second option, which loses more data. {}",
                 capitalize(&advice.message)
             );
         }
@@ -122,8 +122,8 @@ pub(in crate::plan) fn save_data_advice(
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. To skip saving and lose any writes that only {member} has: \
-         `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. To skip saving, which loses any writes that only \
+         {member} has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
@@ -136,8 +136,8 @@ fn prepend_external_removal_step(
     if let Some((names, removal)) = external_removal::voter_removal_approval(identity, observed) {
         let command = removal.kubectl_command(identity);
         advice.message = format!(
-            "first confirm the permanent loss of the external members ({names}) with {command}. \
-             The next step works only after that. {}",
+            "before a restore can start, you must confirm the permanent loss of the external \
+             members ({names}) with {command}. {}",
             capitalize(&advice.message)
         );
         advice.approvals.insert(0, removal);
@@ -153,10 +153,9 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advic
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back, take three steps: (1) save that \
-         member's data directory, (2) stop the external members permanently, (3) delete any Service \
-         that routes their client URLs to this cluster. This status condition then shows the next \
-         command",
+         log in to it. If the other voters cannot be brought back: (1) save that member's data \
+         directory, (2) stop the external members permanently, (3) delete any Service that routes \
+         their client URLs to this cluster. Then check the status for the next command",
         voter.name
     );
     Some(Advice { message, ..Advice::default() })
@@ -172,8 +171,7 @@ fn responding_external_voter_advice(observed: &Observed, loss: &QuorumLoss) -> O
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
-    let stop =
-        "stop the external members permanently. This status condition then shows the next command";
+    let stop = "stop the external members permanently. Then check the status for the next command";
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest.raft_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
@@ -320,14 +318,14 @@ fn advice_without_survivor(
         }
         Some((Some(copied), steps)) if Some(copied) <= revision => {
             format!(
-                "no voter with data answers. Bring one back. If you cannot, {from_store}. The \
-                 following alternative uses data that is no newer. {}",
+                "no voter with data answers. Bring one back. If you cannot, {from_store}. A \
+                 second option is to use a learner's data, although the backup is at least as \
+                 recent. {}",
                 capitalize(&steps)
             )
         }
         Some((_, steps)) => format!(
-            "no voter with data answers, which leaves two options. The first is to use a learner's \
-             data. {}. The second option is to {from_store}",
+            "no voter with data answers. {}. Alternatively, {from_store}",
             capitalize(&steps)
         ),
     };
@@ -462,8 +460,8 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch.map(|given| {
         format!(
-            "the annotation value {given:?} for etcd.etcd.io/recover-quorum does not match this \
-             quorum loss and is ignored"
+            "the annotation etcd.etcd.io/recover-quorum is ignored, because its value {given:?} \
+             does not match this quorum loss"
         )
     });
     let stop = observed.second_cluster.map(|_| {

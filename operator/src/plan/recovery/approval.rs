@@ -34,8 +34,8 @@ pub(in crate::plan) fn next_recovery_approval_value(status: &EtcdClusterStatus) 
     Some(format!("{cluster}/{number}"))
 }
 
-/// Whether the user's approval has expired: quorum has returned, a new outage has begun, or the survivor has lost its
-/// data.
+/// Whether the user's approval of a quorum recovery has expired. It expires when quorum returns, a new outage begins,
+/// or the member to recover from loses its data.
 pub(crate) fn is_recovery_approval_expired(
     desired: &Desired,
     observed: &Observed,

@@ -163,7 +163,7 @@ fn plan_force_new_cluster(
     Plan { config: Some(config), protected_voters: 1, ..Plan::wait(waiting) }
 }
 
-/// Returns the UID of the pod that the survivor had before the recovery, if its configuration file records it.
+/// Returns the surviving member's pod UID from before the quorum recovery, as recorded in its configuration file.
 fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.find_map(|file| member_config::previous_pod_uid(file))
@@ -214,7 +214,7 @@ pub(in crate::plan) fn wait_until_recovery_is_recorded(cluster: &Cluster<'_>) ->
     (!counted).then_some(Waiting::Recovering { member, trouble: None })
 }
 
-/// Returns the ordinal, ID and recovery number of the member that was started with `force-new-cluster`.
+/// Finds the member that was started with `force-new-cluster`. Returns `(ordinal, ID, sequence number of recovery)`.
 fn find_recovering_member(cluster: &Cluster<'_>) -> Option<(u32, u64, u32)> {
     cluster.members.iter().find_map(|(ordinal, member)| {
         let recovery = cluster.desired.identity.parse_recovery_number(&member.name)?;
@@ -307,11 +307,10 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Returns an action that protects a dropped member's volume from deletion after a quorum recovery. Skips terminating
-/// PVCs.
+/// Returns an action that retains the volume of a member that a quorum recovery removed. Skips terminating PVCs.
 ///
-/// Volumes are normally protected before the recovery. This fallback covers a recovery that was started by the
-/// operator's first release, which did not do that.
+/// This is a fallback for recoveries started by the operator's first release. Later releases retain the volumes before
+/// the recovery starts.
 pub(in crate::plan) fn retain_leftover_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let status = &cluster.observed.status;
     if status.recoveries <= status.settled_recoveries || cluster.members.len() != 1 {

@@ -117,7 +117,7 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
 }
 
-/// Returns the precondition for stopping a cluster that has quorum for a restore, if `plan` does so.
+/// If `plan` stops a working cluster for an in-place restore, returns the precondition to check first.
 ///
 /// Stopping a pod whose PVC is being deleted would destroy its data. The cache may not show the deletion yet, so
 /// [`Precondition::MayStop`] asks the API server.
@@ -159,8 +159,8 @@ fn start_restored_member(desired: &Desired, observed: &Observed, now: Timestamp)
     })
 }
 
-/// Returns the source of an in-place restore that may stop the members now: the pre-restore backup is done, and nothing
-/// else blocks the restore.
+/// Returns the backup to restore if the in-place restore is ready to stop the members. It is ready once the pre-restore
+/// backup is done and nothing else blocks it.
 pub(in crate::plan) fn restore_source_if_ready<'a>(
     desired: &Desired,
     observed: &'a Observed,
@@ -191,8 +191,8 @@ fn restore_blocked_reason(
         None => observed.has_external_voters(&desired.identity),
     };
     if runs && fence::is_any_member_fenced(desired, observed) {
-        let why = "the restore would change the volume of a fenced member. To continue, remove the \
-            annotation etcd.etcd.io/fenced first";
+        let why = "the restore would change the volume of a fenced (deliberately stopped) member. \
+            To continue, remove the annotation etcd.etcd.io/fenced first";
         return Some(why.to_owned());
     }
     let serves = runs && observed.membership.is_quorum_confirmed();
@@ -267,8 +267,8 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
 
 /// Returns a message that names the next pod that must be deleted before the restore can continue.
 ///
-/// The restore always waits for pod 0, because it needs that pod's volume. Other terminating pods may be stuck on a
-/// lost node, so the restore waits for them only while the remaining pods could form a quorum.
+/// Pod 0 must always be gone, because the restore needs its volume. Other terminating pods, which may be stuck on a
+/// lost node, are ignored once too few pods remain to form a quorum.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());

@@ -71,8 +71,8 @@ pub(crate) fn rejection_message(
     ))
 }
 
-/// Finds the rejection of the restore request `annotation_value` in the status conditions. This is a fallback for an
-/// older CRD without `status.restore`, and works only until another problem replaces that condition.
+/// Returns the message of the status condition that rejected the restore request `annotation_value`. This is a fallback
+/// for older CRDs without `status.restore`. It finds nothing once another problem has overwritten the condition.
 fn find_rejection_in_conditions(observed: &Observed, annotation_value: &str) -> Option<String> {
     let mut rejections =
         observed.status.conditions.iter().filter(|it| it.reason == REASON_RESTORE_REJECTED);

@@ -61,8 +61,8 @@ fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
     observed.claims.values().any(|it| is_oversized(desired, it))
 }
 
-/// The largest database size at which volumes may shrink, as a percentage of the etcd quota that the smaller volume
-/// allows. The margin leaves the database room to grow.
+/// Volumes shrink only if the database would use at most this percentage of the etcd quota on the smaller volume. The
+/// margin leaves the database room to grow.
 const MAX_QUOTA_PERCENT_FOR_SHRINK: i128 = 80;
 
 /// If the largest database would not fit on the smaller volumes that the spec asks for, returns its size in bytes.

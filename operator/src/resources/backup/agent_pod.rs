@@ -46,11 +46,11 @@ const ETCD_SIDECAR_PORT: u16 = 12379;
 pub(crate) const ETCDUTL_PATH: &str = "/usr/local/bin/etcdutl";
 /// The pod label with the name of the EtcdBackup that the pod belongs to.
 pub const BACKUP_LABEL: &str = "etcd.etcd.io/backup";
-/// The label on a backup pod that names the EtcdCluster being backed up. It is needed because a backup pod may lack
-/// `app.kubernetes.io/instance`, to avoid matching the members' anti-affinity.
+/// The label on a backup pod that names the EtcdCluster being backed up. The usual `app.kubernetes.io/instance` label
+/// cannot always be used, because the members' anti-affinity rules could then match the backup pod.
 pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 
-/// The annotation of a restore pod with the peer URL from which etcd derives the restored member's ID.
+/// The annotation on a restore pod that records the restored member's peer URL, which determines its member ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 
 /// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.

@@ -166,7 +166,7 @@ fn finish_time(status: &PodStatus) -> Option<Timestamp> {
 }
 
 /// Returns why a backup or restore pod is stuck, for example because it is unschedulable or a container cannot start.
-/// Returns `None` if the pod is starting normally. Waiting containers are ignored while an operator container runs.
+/// Returns `None` if the pod is starting or running normally.
 fn stuck_pod_reason(status: &PodStatus) -> Option<String> {
     if let Some(why) = data_dir_read_error(status) {
         return Some(why);
