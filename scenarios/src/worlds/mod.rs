@@ -1,8 +1,8 @@
 //! Selects and prepares the "world" that a scenario runs in: simulated, partly real, or a real Kubernetes cluster.
 //!
-//! Each value of `--world` has a module: [`sim`], `serve`, `process` and `kube`. A world provides the run's clock, and
-//! reports events as they happen. The first three share the `World` implementation in `simulated`. The one for real
-//! clusters is in `kube/world`.
+//! Each value of `--world` has a module, which provides the run's clock and reports events as they happen:
+//! - [`sim`], `serve` and `process` use simulated Kubernetes. They share the `World` implementation in `simulated`.
+//! - `kube` uses a real cluster. Its `World` implementation is in `kube/world`.
 
 mod environment;
 mod in_process_operator;
@@ -50,7 +50,7 @@ pub enum PreparedWorld {
         /// The third-party operator to test, or `None` to test this project's operator.
         foreign: Option<Box<ThirdPartyOperator>>,
     },
-    /// An operator program in private Linux namespaces, against simulated Kubernetes and etcd.
+    /// Kubernetes and etcd are simulated. The operator is a real process, in private Linux namespaces.
     #[cfg(target_os = "linux")]
     Serve {
         enclosure: NamespaceSandbox,
@@ -64,8 +64,8 @@ pub enum PreparedWorld {
 
 /// The result of [`prepare_world`]: either an environment to run scenarios in, or an exit code.
 ///
-/// Some environments need a sandbox. Preparing one reruns the whole command in a sandboxed child process, so the parent
-/// gets only the child's exit code.
+/// If the environment needs a sandbox, `prepare_world` reruns the whole command in a sandboxed child process. The child
+/// runs the scenarios, and the parent gets only the child's exit code.
 #[derive(Debug)]
 pub enum WorldSetupOutcome {
     /// The environment is ready, and the current process should run the scenarios in it.

@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 
 use crate::report::run::RunRequest;
 
-/// Spawns a task that simulates an operator bug by taking harmful actions, such as deleting a PVC. Returns an empty set
-/// unless `request` injects a bug of that kind.
+/// Spawns the task for a deliberately injected operator bug that takes extra actions, such as deleting a PVC. Returns
+/// an empty set if `request` injects no such bug.
 pub(super) fn spawn_planted_bug_tasks(
     world: &World,
     request: &RunRequest,

@@ -24,5 +24,8 @@ pub(super) fn enforce_operator_rbac(world: &World) -> Result<(), WorldSetupError
 /// even if the operator tolerates the error.
 pub(super) fn describe_rbac_denial(world: &World) -> Option<String> {
     let denial = world.with_api_server_state(|api| api.rbac_denials().first().cloned())?;
-    Some(format!("the RBAC roles in kind-config/operator lack a permission: {denial}"))
+    Some(format!(
+        "the operator lacks an RBAC permission. Add it to the roles in kind-config/operator. The \
+         API server said: {denial}"
+    ))
 }

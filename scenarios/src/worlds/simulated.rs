@@ -52,14 +52,13 @@ const PORT_BIND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 pub(super) type OperatorStartResult = Result<Arc<dyn OperatorUnderTest>, WorldSetupError>;
 
-/// Starts the operator and the simulated user, then runs the scenario.
+/// Starts the operator and the test's clients, then runs the scenario.
 ///
-/// The returned `trace_hash` is always `None`. The hash is useful only for deterministic runs, so the caller sets it
-/// for those.
+/// The result has no `trace_hash`. For a deterministic run, the caller fills it in.
 ///
 /// # Errors
 ///
-/// Fails if the operator or the user cannot start.
+/// Fails if the operator or the clients cannot start.
 pub async fn run(
     world: &Kubernetes,
     pods: PodBackend,
@@ -101,7 +100,7 @@ struct SimulatedWorld {
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// A throwaway counter for the test's own API calls, which keeps them out of the operator's call counts.
+    /// Counts the test's own API calls, so that they are not counted as the operator's. The counts are not used.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,

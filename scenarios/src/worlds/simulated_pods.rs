@@ -60,8 +60,8 @@ impl PodBackend {
         }
     }
 
-    /// Drops or delays packets between the fault's target pod and its peers. The peers are the other pods and
-    /// `extra_peers`, such as the operator's host. If the fault names one peer, only that peer is affected.
+    /// Drops or delays packets to or from the fault's target pod. By default, this affects its traffic with all other
+    /// pods and with the hosts in `extra_peers`. A fault that names one peer affects only that peer.
     pub(super) fn inject_network_fault(
         &self,
         fault: &ActiveFault,

@@ -28,7 +28,7 @@ const LOG_EXCERPT_LINES: usize = 5;
 #[derive(Debug)]
 pub struct ThirdPartyOperator {
     pub(super) adapter: Arc<Adapter>,
-    /// The busybox binary, if the operator's pods run scripts.
+    /// The host's busybox. Needed only if the operator creates pods that run shell scripts.
     pub(super) busybox: Option<Busybox>,
     commands: OperatorCommands,
     crds: Vec<Value>,
@@ -49,8 +49,8 @@ impl ThirdPartyOperator {
             adapter.images.values().any(|it| *it == ImageBehavior::Busybox).then(Busybox::find);
         let busybox = busybox.transpose().map_err(|why| {
             WorldSetupError(format!(
-                "failed to run busybox, which the adapter file requires: {why}. Install busybox (on \
-                 Debian, the package busybox-static)"
+                "failed to run busybox: {why}. The adapter file needs busybox to run scripts in \
+                 pods. Install it (on Debian, the package busybox-static)"
             ))
         })?;
         let commands = OperatorCommands {
@@ -142,8 +142,8 @@ fn check_crd_defined(adapter: &Adapter, crds: &[Value]) -> Result<(), WorldSetup
         return Ok(());
     }
     Err(WorldSetupError(format!(
-        "the adapter file installs no CRD for the kind in its `cluster` field, {expected}. Its \
-         field `install` defines only {}",
+        "the adapter file's `cluster` field names the kind {expected}, but `install` defines only \
+         {}. Correct `cluster`, or add the missing CRD to `install`",
         kinds.join(", ")
     )))
 }

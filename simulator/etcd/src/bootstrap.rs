@@ -107,7 +107,7 @@ pub(super) fn force_new_cluster(data: &mut DataDir, members: &Membership) {
 fn conf_change_entry(change: &Change, index: u64, term: u64) -> Entry {
     let data = encode_membership_change(change, 0)
         .write_to_bytes()
-        .expect("a message without required fields can always be written");
+        .expect("encoding a ConfChange should not fail: it has no required fields");
     let mut entry = Entry { index, term, data, ..Entry::default() };
     entry.set_entry_type(EntryType::EntryConfChange);
     entry

@@ -83,14 +83,14 @@ impl RaftNode {
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, log, &logger)
-            .expect("a non-zero ID, an election longer than a heartbeat, and an in-memory log");
+            .expect("the Raft config should have a non-zero ID and election_tick > heartbeat_tick");
         let mut consensus = Self { node, dir, seed, syncing: None, written_commit: 0 };
         consensus.set_seeded_election_timeout();
         consensus
     }
 
-    /// Sets [`Self::written_commit_index`] to the current commit index. Call this on a member's first start, because
-    /// creating the data directory has already written that index to disk.
+    /// Records that the current commit index is on disk (see [`Self::written_commit_index`]). Call this on a member's
+    /// first start, because its new data directory already contains that index.
     pub(super) fn mark_commit_index_written(&mut self) {
         self.written_commit = self.commit_index();
     }
@@ -187,7 +187,7 @@ impl RaftNode {
 
     pub(super) fn apply_conf_change(&mut self, change: &ConfChange) {
         let applied = self.node.apply_conf_change(change);
-        applied.expect("one member changes at a time, and the last voter is never removed");
+        applied.expect("a validated membership change should affect one member and leave a voter");
         self.set_seeded_election_timeout();
     }
 

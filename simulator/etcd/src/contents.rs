@@ -15,8 +15,8 @@ pub struct DataDirSummary {
     pub cluster: u64,
     /// The last entry that the member knows to be committed.
     pub committed: LogEntryId,
-    /// Whether the log is missing committed entries because the volume was restored from an older volume snapshot.
-    /// Becomes `false` once the commit index is back at its value from before the rollback.
+    /// Whether the Raft log has lost committed entries because the volume was restored from an older snapshot. Becomes
+    /// `false` once the member has caught up to its former commit index.
     pub is_rolled_back: bool,
 }
 

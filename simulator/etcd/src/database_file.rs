@@ -107,8 +107,8 @@ fn meta_rows(state: &ReplicatedState, storage_version: Option<Version>) -> Vec<R
     rows
 }
 
-/// Decodes a database file into `(state, compaction revision)`. The file records the revision up to which a compaction
-/// was requested. The caller must compact the state up to that revision.
+/// Decodes a database file into `(state, compaction revision)`. The state may still hold older history, so the caller
+/// must compact it to that revision.
 pub(super) fn decode_database(file: &[u8]) -> Result<(ReplicatedStateDump, i64), DecodeStateError> {
     let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
     let path = Path::from("db");

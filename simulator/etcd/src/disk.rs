@@ -55,8 +55,7 @@ pub(super) struct DataDir {
     pub(super) corrupt_database: bool,
     /// Whether the database has silent corruption, which only a hash check detects.
     pub(super) damaged: bool,
-    /// The commit index just before [`Disk::roll_back_to`] restored an older copy of the disk. 0 if there was no
-    /// rollback.
+    /// The commit index that this directory had before [`Disk::roll_back_to`], or 0 if it was never rolled back.
     pub(super) commit_before_rollback: u64,
 }
 
@@ -180,8 +179,8 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
-    /// Returns a copy of this disk in which silent database corruption (simulated bit flips) is repaired. If there is
-    /// nothing to repair, makes no copy and returns another handle to this disk.
+    /// Returns a copy of this disk with its simulated bit flips repaired. If there are none, returns a handle to this
+    /// disk instead of a copy.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
         if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {

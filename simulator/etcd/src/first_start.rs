@@ -26,8 +26,8 @@ use crate::{
 /// The peer URLs in `--initial-cluster`, by member name.
 type InitialCluster = BTreeMap<String, Vec<Url>>;
 
-/// The per-peer timeout of etcd's "member has already been bootstrapped" check. Before a member without data bootstraps
-/// a cluster, it asks its peers whether it has run before.
+/// How long to wait for each peer during etcd's "member has already been bootstrapped" check. In that check, a member
+/// with an empty data directory asks its peers whether they have seen it run before.
 const BOOTSTRAP_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The per-peer timeout when a joining member fetches the member list.
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -146,8 +146,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Whether the cluster would keep its quorum after adding a voter. Only voters that have started at least once
-    /// count as available, so the new voter does not. As an exception, a sole voter that has started may add a second.
+    /// Whether the cluster would keep its quorum after adding a voter. The new voter counts as down, as does any voter
+    /// that has never started. As an exception, a started single-voter cluster may always add a second voter.
     pub(super) fn can_add_voter(&self) -> bool {
         let (voters, started) = self.count_total_and_started_voters(None);
         // The exception lets a restored single-member cluster grow again.

@@ -328,8 +328,8 @@ impl Process {
         self.net.bind(self.host, port).await
     }
 
-    /// Whether the simulation is in a period in which it injects no faults. Members then need no heartbeats: an open
-    /// connection is enough to show that a peer is alive.
+    /// Whether fault injection is currently suspended. Members can then skip heartbeats, because an open connection
+    /// proves that a peer is alive.
     pub(super) fn is_network_fault_free(&self) -> bool {
         self.net.is_at_rest()
     }

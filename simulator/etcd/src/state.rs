@@ -46,11 +46,10 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether the cluster version has been lowered since the last Raft snapshot.
+    /// Whether the cluster version has been lowered since the last Raft snapshot, even during a log replay.
     ///
-    /// This flag triggers a new snapshot. Without one, the older etcd release would replay log entries that it may
-    /// interpret differently. Replaying a downgrade from the log also sets the flag (`ClusterVersionSet` in etcd's
-    /// `apply.go`).
+    /// If so, the member takes a new snapshot. The older etcd release then starts from that snapshot, instead of
+    /// replaying entries that it might misread (`ClusterVersionSet` in etcd's `apply.go`).
     pub(super) was_downgraded: bool,
     /// The target version of the downgrade in progress.
     pub(super) downgrade: Option<String>,

@@ -27,7 +27,9 @@ impl Url {
         let rest = match text.split_once("://") {
             Some(("http" | "https", rest)) => rest,
             Some(("unix" | "unixs", _)) => {
-                return Err(InvalidUrl(format!("not modelled: the Unix socket URL {text}")));
+                return Err(InvalidUrl(format!(
+                    "not modelled: the simulator does not support Unix socket URLs such as {text}"
+                )));
             }
             _ => {
                 let why = format!("URL scheme must be http, https, unix, or unixs: {text}");

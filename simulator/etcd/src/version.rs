@@ -105,8 +105,8 @@ pub enum CorruptionAttribution {
 /// Behaviour that differs between etcd releases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// Whether `member add` requires that every voter has been connected for 5 s. If `false`, the connected voters only
-    /// have to be a quorum of the enlarged cluster (etcd pull requests 21667 and 21669).
+    /// Whether `member add` requires all voters to have been connected for 5 s. If `false`, it is enough that the
+    /// connected voters would form a quorum after the addition (etcd pull requests 21667 and 21669).
     pub add_needs_every_voter: bool,
     /// Whether this release has etcd bug 21694: after `member update`, the member list shows a learner as a voter,
     /// although Raft still treats it as a learner.
@@ -127,7 +127,7 @@ pub struct Quirks {
     pub version_probe_is_bounded: bool,
     /// Whether a failed start logs `bootstrap failed`. If not, it logs `failed to start etcd`.
     pub names_the_bootstrap: bool,
-    /// Whether the Maintenance service reports the storage version, the database size quota and the revision of a hash.
+    /// Whether `Status` responses include the storage version and quota, and `HashKV` responses the hashed revision.
     pub tells_storage: bool,
     /// Whether etcd makes these additional permission checks when auth is enabled:
     /// - Reading members, status, alarms or leases requires a login.
@@ -135,10 +135,9 @@ pub struct Quirks {
     pub asks_who_looks: bool,
     /// Whether the Maintenance service returns auth errors with the same codes and messages as the other services.
     pub translates_refusals_in_maintenance: bool,
-    /// Whether `--max-request-bytes` also limits the request that a member itself makes at startup.
+    /// Whether `--max-request-bytes` also applies to the internal request that publishes a member's name and URLs.
     ///
-    /// That request publishes the member's name and URLs. If it is too large, the member never serves clients
-    /// (`publishV3` in etcd's `server.go`).
+    /// If so, a very low limit keeps the member from ever serving clients (`publishV3` in etcd's `server.go`).
     pub limits_own_requests: bool,
     /// Whether this release has etcd bug 14894: `auto-compaction-mode` has no default in a configuration file.
     ///
@@ -147,13 +146,13 @@ pub struct Quirks {
     /// Whether etcd checks the storage version in its database to detect data written by a newer minor release. If
     /// `false`, etcd checks the cluster version in the Raft log instead.
     pub knows_the_version_of_its_storage: bool,
-    /// Whether a member ignores ReadIndex responses from a leader that is missing from its member list.
+    /// Whether a member ignores ReadIndex responses from a leader that is not in the member's own member list.
     ///
-    /// A lagging member may not know yet that the leader has joined the cluster. Its linearizable reads then block
-    /// until it catches up (`IsResponseMsg` in raft's `util.go`).
+    /// This affects a lagging member that has not yet applied the `member add` of the current leader. Linearizable
+    /// reads on that member block until it catches up (`IsResponseMsg` in raft's `util.go`).
     pub reads_need_a_listed_leader: bool,
-    /// The spaces in an alarm's text in a `Status` response, such as `memberID:1 alarm:NOSPACE`. The first string
-    /// separates the two fields, and the second ends the text.
+    /// The whitespace that this release uses when it prints an alarm such as `memberID:1 alarm:NOSPACE` in a `Status`
+    /// response, as `(between the two fields, at the end)`.
     pub blanks_around_alarms: (&'static str, &'static str),
     /// Which members get the CORRUPT alarm when the compact hash check fails.
     pub names_the_corrupt: CorruptionAttribution,

@@ -1,4 +1,4 @@
-//! The command-line options of `--world kube`. They convert back to arguments, to print a command that repeats a run.
+//! The command-line options of `--world kube`. They can be printed as arguments, to show how to repeat a run.
 
 use std::{
     convert::Infallible,
@@ -25,9 +25,9 @@ pub struct KubeOptions {
     /// Keep the etcd cluster and its namespace if the run does not pass.
     #[arg(long)]
     pub keep: bool,
-    /// The operator to test: `deployed` (already running in the cluster), `in-process` (this build's operator), or the
-    /// path of an operator executable to run locally. With --adapter and --world `serve` or `process`: a shell command
-    /// that runs the operator.
+    /// The operator to test. With `--world kube`, pass `deployed` (already running in the cluster), `in-process` (built
+    /// into this program) or the path of a local executable. With `--world serve` or `--world process`, pass a shell
+    /// command that starts the operator, and also pass --adapter.
     #[arg(long, value_name = "deployed|in-process|PATH|COMMAND", default_value_t)]
     pub operator: OperatorChoice,
     /// The etcd image repository, without a tag, to use instead of the default. The tag is `v` followed by the version.

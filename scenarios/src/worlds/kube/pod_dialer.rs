@@ -64,7 +64,7 @@ pub(crate) struct PodDialer {
 }
 
 impl PodDialer {
-    /// Starts watching pods, EndpointSlices and nodes.
+    /// Creates the dialer. It watches pods, EndpointSlices and nodes in the background to learn their addresses.
     pub(crate) fn start(
         connection: &KubeConnection,
         namespace: &str,
@@ -176,7 +176,11 @@ impl PodDialer {
             live && status.and_then(|it| it.pod_ip.as_ref()) == Some(&address)
         };
         let pod = self.pods.find(has_address);
-        let pod = pod.ok_or_else(|| format!("no running pod has the IP {address}"))?;
+        let pod = pod.ok_or_else(|| {
+            format!(
+                "cannot start kubectl port-forward, because no running pod has the IP {address}"
+            )
+        })?;
         let name = pod.metadata.name.as_deref().unwrap_or_default();
         let uid = pod.metadata.uid.as_deref().unwrap_or_default();
         self.forwarder.local_address(name, uid, pod_address.port()).await

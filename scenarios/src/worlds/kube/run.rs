@@ -111,8 +111,8 @@ async fn run_with_cleanup(
     } else {
         let cleaned = tokio::select! {
             cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, adapter) => cleaned,
-            () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left \
-                 behind", namespace.name)),
+            () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left behind. \
+                 Delete the test's remaining objects with kubectl", namespace.name)),
         };
         if let Err(why) = cleaned {
             eprintln!("{why}");
@@ -184,8 +184,8 @@ fn describe_sampling_results(world: &KubeWorld) -> String {
         None => "no pod was reached",
     };
     format!(
-        "polled the EtcdCluster status: {} reads succeeded and {} failed. Longest time that \
-         readyReplicas exceeded the number of running pods: {} ms. During the run, {mode}",
+        "polled the EtcdCluster status ({} reads succeeded, {} failed). readyReplicas exceeded \
+         the number of running pods for at most {} ms at a time. During the run, {mode}",
         found.samples,
         found.unanswered,
         found.max_overcount.as_millis(),

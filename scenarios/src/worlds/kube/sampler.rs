@@ -1,7 +1,7 @@
 //! Checks that `status.readyReplicas` stays accurate. A background task reads the EtcdCluster and its pods five times a
 //! second, and applies [`ReadyCountIsAccurate`] to each sample.
 //!
-//! A failed read resets the check, so an API server outage does not count as time with an inaccurate status.
+//! The check times how long the count stays wrong. A failed read resets that timer, so API outages do not count.
 
 use std::{sync::Arc, time::Duration};
 

@@ -54,7 +54,7 @@ pub(crate) struct KubeWorld {
     pub(crate) adapter: Option<Arc<Adapter>>,
     pub(crate) sampler: StatusSampler,
     pub(crate) clock: Clock,
-    /// Background tasks of the simulated user, such as client traffic. They are aborted when the run ends.
+    /// The scenario's background tasks, such as etcd client traffic. They are aborted when the run ends.
     pub(crate) tasks: Mutex<JoinSet<()>>,
     pub(crate) interrupted: Arc<AtomicBool>,
 }
@@ -186,8 +186,8 @@ impl World for KubeWorld {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
         interceptor.ok_or_else(|| {
             unsupported_error(
-                ". The test must intercept the operator's \
-             requests to do so. Pass --operator in-process",
+                ". Doing so means intercepting the operator's requests, which requires \
+                 --operator in-process",
             )
         })
     }
@@ -235,7 +235,7 @@ impl World for KubeWorld {
             .await
     }
 
-    /// Isolates the member from everything but its own node, like a failed overlay network. Probes keep passing.
+    /// Partitions the fault's target pod, like a failed overlay network. Probes from the pod's own node still pass.
     async fn disturb(&self, fault: &ActiveFault, packets: NetworkFault) -> WorldResult {
         let NetworkFault::Lost { to, from } = packets else { return Err(unsupported_error("")) };
         self.commands.check_defined(HostCommand::Cut)?;

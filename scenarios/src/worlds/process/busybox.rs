@@ -134,7 +134,7 @@ struct ScriptProcess {
     task: OneShotProcess,
     process: container::Process,
     root: TempDir,
-    /// Mount paths of the volumes from which the script's output files are collected.
+    /// Mount paths of the volumes that the script can leave files in. `left_files` reads those files back.
     scratch: Vec<String>,
 }
 

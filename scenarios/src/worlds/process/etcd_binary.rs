@@ -36,7 +36,7 @@ pub enum FindEtcdError {
     )]
     NotFound,
     /// The path is not a working etcd executable.
-    #[error("failed to use {} (from {named_by}) as etcd: {reason}", path.display())]
+    #[error("cannot use {} as the etcd binary: {reason}. Check the value of {named_by}", path.display())]
     NotEtcd {
         path: PathBuf,
         /// The source of the path: `--etcd`, `ETCD_BIN` or `PATH`.

@@ -58,9 +58,9 @@ impl ImageRegistry {
         self.0.iter().find(|program| program.version == version).ok_or_else(|| {
             let available: Vec<_> = self.0.iter().map(ToString::to_string).collect();
             failed(format!(
-                "failed to pull image \"{reference}\": --world process runs local etcd binaries \
-                 instead of images. No binary has this version (found: {}). Pass the path of etcd \
-                 {version} with --etcd",
+                "failed to pull image \"{reference}\". --world process runs a local etcd binary \
+                 instead of the image, but found only {}. Pass the path of etcd {version} with \
+                 --etcd",
                 available.join(", ")
             ))
         })

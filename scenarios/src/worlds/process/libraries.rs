@@ -14,12 +14,13 @@ pub(super) fn required_library_dirs(program: &Path) -> io::Result<Vec<&'static s
     Ok(if is_dynamically_linked(&File::open(program)?)? { folders.collect() } else { Vec::new() })
 }
 
-/// Whether a 64-bit little-endian ELF file has a `ELF_PT_INTERP` header. Fails for scripts and other formats.
+/// Whether `program` names a dynamic loader in its ELF headers. Fails unless it is a 64-bit little-endian ELF file.
 fn is_dynamically_linked(program: &File) -> io::Result<bool> {
     if read_bytes_at::<6>(program, 0)? != *b"\x7fELF\x02\x01" {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            "the executable is not a 64-bit ELF binary",
+            "the executable is not a 64-bit ELF binary. Use the binary itself, not a wrapper \
+             script",
         ));
     }
     let table = u64::from_le_bytes(read_bytes_at(program, 32)?);

@@ -1,7 +1,7 @@
-//! The pod network: one network namespace per pod, routed through the sandbox's namespace.
+//! The pod network. Each pod has its own network namespace, and the test process's namespace routes between them.
 //!
-//! Invariants: a pod can reach only other pods and the harness. Its namespace lives as long as its [`PodNetwork`],
-//! across container restarts.
+//! Invariants: a pod can reach only other pods and the test process. A pod's network namespace survives container
+//! restarts: it lives as long as the pod's [`PodNetwork`].
 
 use std::{
     fs::File,

@@ -69,8 +69,8 @@ struct SupervisorState {
     process: Option<KillOnDrop>,
     is_paused: bool,
     was_killed: bool,
-    /// When the operator was last killed, and how many write requests it had sent by then. Any further write shows that
-    /// the restarted operator is active again.
+    /// The time when the operator was last killed, and the number of write requests that it had sent by then. Once the
+    /// count rises above this number, the restarted operator is known to be active.
     last_kill: Option<(Instant, u64)>,
     crash: Option<String>,
 }

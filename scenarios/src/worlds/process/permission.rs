@@ -14,7 +14,7 @@ pub enum SandboxError {
         /// Suggested remedies, each on its own line.
         advice: String,
     },
-    /// The process already has other threads.
+    /// The process has already started a second thread, so Linux does not let it create a user namespace.
     #[error(
         "failed to create namespaces: this process already has more than one thread. This is a bug \
          in the test program, which must create its Linux namespaces at the start of `main`"
@@ -67,8 +67,8 @@ fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
             // Writing to a `String` cannot fail.
             let _ = write!(
                 text,
-                "\n  The sysctl {name} is {blocking}. To change it, run: sudo \
-                 sysctl -w {name}={allowing}"
+                "\n  The sysctl {name}={blocking} forbids it. To allow it, run: sudo sysctl -w \
+                 {name}={allowing}"
             );
         }
     }

@@ -41,8 +41,10 @@ pub fn run(
     let surroundings = &request.scenario.surroundings;
     check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
-        let what =
-            format!("--world process does not support the scenario line `{SERVICE_MESH_SENTENCE}`");
+        let what = format!(
+            "--world process does not support the scenario line `{SERVICE_MESH_SENTENCE}`. Remove \
+             that line, or use --world sim"
+        );
         return Err(WorldSetupError(what));
     }
     let failed = |error: io::Error| world_setup_error("set up the test environment", error);

@@ -39,7 +39,7 @@ const FORWARDED_SIGNALS: [Signal; 4] =
 pub enum ProcessRole {
     /// The re-executed command, inside the sandbox.
     Inside(NamespaceSandbox),
-    /// This process is the supervisor, outside the sandbox. Holds the exit code of the finished sandboxed command.
+    /// This is the parent process, outside the sandbox. The sandboxed child has finished with this exit code.
     Outside(ExitCode),
 }
 
@@ -161,8 +161,8 @@ fn spawn_sandboxed() -> io::Result<Child> {
 
 /// Converts `status` to an exit code as a shell does: 128 plus the signal number if the process was killed.
 ///
-/// `forwarded` takes precedence over the signal that killed the process. For example, a forwarded `SIGTERM` gives 143
-/// even if the process then had to be stopped with `SIGKILL`.
+/// `forwarded` is the signal that the supervisor passed on to the process, if any. That signal's number is preferred: a
+/// forwarded `SIGTERM` gives 143, even if the process ignored it and was then killed with `SIGKILL`.
 fn exit_code(status: ExitStatus, forwarded: Option<Signal>) -> ExitCode {
     let killed = status.signal().map(|signal| forwarded.map_or(signal, |sent| sent as i32));
     let code = status.code().or(killed.map(|signal| 128 + signal));

@@ -25,8 +25,8 @@ const ROOT_USER_AND_ROLE_NAME: &str = "root";
 const PERMISSION_READ: i32 = 0;
 const PERMISSION_WRITE: i32 = 1;
 
-/// Identifies the sender of a request. `revision` is the revision that the auth store had when the sender was
-/// authenticated, or 0 for an unauthenticated sender.
+/// The identity of a request's sender. `revision` is the auth store's revision at the time of authentication. It is 0
+/// if the sender is not authenticated.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct AuthInfo {
     #[prost(string, tag = "1")]
@@ -88,7 +88,7 @@ impl AuthChange {
         matches!(self.op, Some(AuthOp::Login(_)))
     }
 
-    /// Returns a short description for the trace, or `None` for logins and password changes.
+    /// Describes this change for the simulation's event log. Returns `None` for logins and password changes.
     pub(super) fn describe(&self) -> Option<String> {
         Some(match self.op.as_ref()? {
             AuthOp::Enable(true) => "enable authentication".to_owned(),

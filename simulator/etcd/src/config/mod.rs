@@ -73,8 +73,8 @@ pub(super) struct Config {
     /// `--corrupt-check-time`: how often the leader compares the members' key-value hashes to detect corruption.
     pub(super) corrupt_check_interval: Option<Duration>,
     retention: String,
-    /// Whether `--auto-compaction-mode` has a value, either given or by default. Without one, etcd rejects a retention
-    /// that is not an integer, such as `1h`.
+    /// Whether `--auto-compaction-mode` is set, explicitly or by default. If it is unset, etcd accepts only an integer
+    /// as `--auto-compaction-retention`, and rejects a duration such as `1h`.
     has_compaction_mode: bool,
     /// `--max-request-bytes`: the maximum size of a request.
     pub(super) max_request_bytes: usize,

@@ -41,8 +41,8 @@ pub(super) fn validate_retention(text: &str) -> Result<(), String> {
         .map_err(|why| format!("error parsing CompactionRetention: time: {why} duration {text:?}"))
 }
 
-/// Parses a Go duration, such as `1h30m`, into seconds. On failure, returns the words that name the problem in Go's
-/// error message, such as `invalid`.
+/// Parses a Go duration, such as `1h30m`, into seconds. The error is a fragment of Go's error message, such as
+/// `invalid` or `missing unit in`.
 fn parse_go_duration_seconds(text: &str) -> Result<f64, String> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1.0, rest),

@@ -104,16 +104,16 @@ impl Member {
 }
 
 pub(crate) fn decode_command(entry: &Entry) -> Command {
-    Command::decode(entry.data.as_slice()).expect("members propose only commands they encoded")
+    Command::decode(entry.data.as_slice()).expect("a Raft entry should hold a valid command")
 }
 
 /// Decodes a membership change entry into Raft's `ConfChange`, the etcd-level change and the request ID.
 pub(crate) fn decode_membership_change(entry: &Entry) -> (ConfChange, Change, u64) {
     use ConfChangeType::{AddLearnerNode, AddNode, RemoveNode};
     let mut raw = ConfChange::default();
-    raw.merge_from_bytes(&entry.data).expect("members propose only changes they encoded");
+    raw.merge_from_bytes(&entry.data).expect("a Raft entry should hold a valid ConfChange");
     let context = ConfChangeContext::decode(raw.context.as_slice())
-        .expect("members propose only changes they encoded");
+        .expect("a ConfChange should hold a valid context");
     let change = match (raw.get_change_type(), context.member) {
         (RemoveNode, _) => Change::Remove(raw.node_id),
         (AddNode, None) => Change::Promote(raw.node_id),

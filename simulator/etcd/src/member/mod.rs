@@ -47,12 +47,12 @@ pub(super) struct Member {
     raft: RaftNode,
     state: ReplicatedState,
     applied: u64,
-    /// The commit index that was on disk at startup. The metrics report it as the applied index. Becomes `None`
-    /// when the member next applies an entry or installs a snapshot.
+    /// The commit index found on disk at startup, which `/metrics` initially reports as the applied index. Cleared as
+    /// soon as the member applies a new entry or installs a snapshot.
     replayed: Option<u64>,
     snapshot_at: u64,
-    /// Whether a Raft snapshot is due because [`Op::Grow`] has changed the amount of synthetic data in the database.
-    /// The Raft log does not contain that data, so only a snapshot can transfer it.
+    /// Whether a Raft snapshot is due because [`Op::Grow`] changed the padding that simulates a large database. Only a
+    /// snapshot can transfer the padding to other members, because the Raft log does not contain it.
     has_new_padding: bool,
     allocated: i64,
     format: Option<Version>,
@@ -69,7 +69,7 @@ pub(super) struct Member {
     stopped: bool,
 }
 
-/// An active stream from a peer: when it connected, and the peer's version.
+/// An open connection that delivers a peer's Raft messages. Holds its start time and the peer's etcd version.
 #[derive(Clone, Copy, Debug)]
 struct PeerLink {
     since: Duration,
@@ -114,7 +114,7 @@ pub(super) enum MemberExitReason {
         last: u64,
     },
     DiskFull,
-    /// This member's etcd minor version is older than the cluster version. The value is the cluster version.
+    /// The cluster version, given here, is newer than this member's etcd minor version.
     LeftBehind(Version),
 }
 
@@ -471,7 +471,7 @@ impl Member {
         }
     }
 
-    /// Simulates a race between two etcd goroutines by returning a pseudo-random boolean. The result is reproducible:
+    /// Picks the winner of a race between two etcd goroutines, as a pseudo-random boolean. The result is reproducible:
     /// it depends only on `salt` and the member's next request ID.
     pub(super) fn simulate_goroutine_race(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0

@@ -1,7 +1,7 @@
 //! Handles requests to change the membership. Applies etcd's `--strict-reconfig-check` rules before proposing a change.
 //!
-//! Invariants: the member that receives a request checks it, using only its own connections and member list. A request
-//! to promote a learner must be checked by the leader.
+//! Invariants: an addition or removal is checked by whichever member receives the request, based on that member's own
+//! connections and member list. A promotion is always checked by the leader.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::{
     state::Applied,
 };
 
-/// A peer counts as healthy once its stream has been up for this long.
+/// How long a peer must have been connected to count as healthy when a membership change is checked.
 const MIN_HEALTHY_CONNECTION_AGE: Duration = Duration::from_secs(5);
 /// Percentage of the leader's log that a learner must have before it can be promoted.
 const MIN_LOG_PERCENT_FOR_PROMOTION: u64 = 90;

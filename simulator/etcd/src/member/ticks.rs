@@ -1,9 +1,9 @@
 //! Schedules Raft ticks with as few wake-ups as possible, so that idle time is cheap to simulate.
 //!
-//! The leader skips heartbeats in two cases:
-//! - The cluster is *stable*: it exchanges only heartbeats, reads and writes. The leader sends every fifth heartbeat.
-//!   To compensate, followers extend their election timeout by half of the added gap (200 ms by default).
-//! - The simulation is *idle*: it has declared a period without faults. The leader sends no heartbeats at all.
+//! To save CPU time, the leader skips heartbeats in two cases:
+//! - The cluster is *stable*: it exchanges only heartbeats, reads and writes. By default, the leader then sends a
+//!   heartbeat every 500 ms instead of 100 ms. Followers add half the difference to their election timeout.
+//! - The simulation is *idle*: it injects no faults for a while. The leader then sends no heartbeats at all.
 //!
 //! In both cases, followers still notice immediately if the leader's process dies.
 //!
@@ -16,7 +16,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::{Member, periodic::VERSION_CHECK_INTERVAL};
 use crate::membership::quorum;
 
-/// The longer heartbeat interval that a leader uses in a stable cluster, to save simulation work.
+/// The leader's heartbeat interval while the cluster is stable. It is longer than etcd's, to save CPU time.
 const STABLE_CLUSTER_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a cluster must be stable before the simulator starts to skip heartbeats, which saves CPU time. See
 /// [`Member::is_cluster_stable`] for what counts as stable.
@@ -28,12 +28,12 @@ const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// The number of ticks left until the member's planned wake-up. If the member wakes up late because its process was
-    /// paused, it runs only this many ticks and drops the rest.
+    /// The number of Raft ticks until the member's next planned wake-up. This also limits catching up: a process that
+    /// was paused for longer runs only this many ticks when it resumes.
     planned: u64,
     count: u64,
-    /// When a peer last connected or disconnected, or this member last saw an unusual Raft message, such as a vote
-    /// request (see [`is_steady_state_message`]).
+    /// When the cluster last looked unstable. Signs of instability are a peer connecting or disconnecting, and Raft
+    /// messages such as vote requests (see [`is_steady_state_message`]).
     last_unsettled_at: Duration,
     leader_seen_at: Duration,
     /// The time until which this follower's election timer is paused. The simulator skips some heartbeats to save CPU
@@ -138,7 +138,7 @@ impl Member {
         self.ticks.is_idle && is_connected()
     }
 
-    /// Plans the next wake-up and returns its time. The `Server` must call [`Self::run_due_ticks`] no later than that.
+    /// Schedules the member's next wake-up, and returns its time. Call [`Self::run_due_ticks`] by that time.
     pub(crate) fn plan_next_wakeup(&mut self) -> Duration {
         let ticks = self.ticks_until_next_event();
         self.ticks.planned = ticks;
@@ -173,8 +173,8 @@ impl Member {
         }
     }
 
-    /// Whether Raft should receive the tick scheduled for `tick_time`. Raft's clock is paused while the simulator skips
-    /// heartbeats to save CPU time. Otherwise, followers would miss the heartbeats and start an election.
+    /// Whether Raft should receive the tick scheduled for `tick_time`. Ticks are withheld while the simulator skips
+    /// heartbeats to save CPU time, so that followers do not time out and start an election.
     pub(super) fn should_tick_raft(&self, tick_time: Duration) -> bool {
         (tick_time > self.ticks.grace_until || self.is_leader())
             && !self.can_skip_heartbeats(tick_time)
@@ -237,10 +237,10 @@ impl Member {
         self.ticks.grace_until = now + grace;
     }
 
-    /// Corrects this follower's election timer when the leader disconnects.
+    /// Restarts this follower's election timer if the disconnected leader had been skipping heartbeats.
     ///
-    /// The simulator skips heartbeats to save CPU time, so the last one may be unrealistically old. In that case, the
-    /// timer restarts as if a heartbeat had just arrived.
+    /// The simulator skips heartbeats to save CPU time. A real leader would have sent one just before it disconnected,
+    /// so the election timeout must count from now.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
         if self.ticks.grace_until > self.ticks.leader_seen_at {
             self.ticks.grace_until = now;
@@ -254,11 +254,9 @@ fn is_heartbeat_without_read_index(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is normal in a stable cluster: a heartbeat, a read or a write. Votes and rejected appends, for
-/// example, are not.
+/// Whether `message` is routine Raft traffic: a heartbeat, a read or a write. Votes and rejected appends are not.
 ///
-/// Normal traffic makes progress without periodic heartbeats. The simulator can therefore skip some heartbeats while
-/// there is no other traffic.
+/// Routine traffic does not rely on periodic heartbeats, so the simulator may skip some while all traffic is routine.
 fn is_steady_state_message(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

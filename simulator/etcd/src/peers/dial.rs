@@ -28,8 +28,8 @@ use crate::{
     version::Version,
 };
 
-/// How long to wait for a peer to dial this member. Raft messages normally travel on a connection that their receiver
-/// opens. After this timeout, the sender opens one instead.
+/// How long this member waits for a peer to connect and fetch its Raft messages. After this timeout, the member opens a
+/// fallback connection to the peer and pushes the messages.
 const WAIT_FOR_PEER_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const REDIAL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a connection may stay silent before TCP keepalive closes it: 30 s until the first probe, then nine probes
@@ -117,10 +117,10 @@ async fn run_stream_once(
     }
 }
 
-/// Opens a fallback connection to send Raft messages to `peer`, if one is needed. Never returns.
+/// Sends Raft messages to `peer` over a fallback connection (etcd's "pipeline") if necessary. Never returns.
 ///
-/// Normally `peer` dials this member to receive the messages. That can fail, for example if `peer` has a stale address.
-/// etcd calls the fallback the "pipeline".
+/// Normally `peer` connects to this member to fetch its messages. The fallback is used when `peer` fails to connect,
+/// for example because it has an outdated address for this member.
 async fn run_outbound_pipeline(
     server: &Arc<Server>,
     peer: u64,
@@ -190,7 +190,7 @@ async fn wait_until_stream_stale(dialled_by_peer: &Notify) {
     let _ = timeout(TCP_KEEPALIVE_TIMEOUT - STREAM_STALL_TIMEOUT, dialled_by_peer.notified()).await;
 }
 
-/// Logs why a stream ended, unless the reason is the same as last time.
+/// Logs why the connection to `peer` ended, unless `reason` equals `last_logged`.
 fn log_stream_end(
     process: &Process,
     peer: u64,

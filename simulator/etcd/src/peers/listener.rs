@@ -1,7 +1,7 @@
 //! Server side of the peer port: accepts peers, answers their requests and streams Raft messages to them.
 //!
-//! Invariants: if a removed member connects, the reply says that it was removed. A caller with a different cluster ID
-//! may ask only for the member list and the version. A new member needs those two in order to join.
+//! Invariants: a removed member that connects is told that it was removed. A caller with a different cluster ID is
+//! rejected, unless it asks for the member list or the version, which a new member needs in order to join.
 
 use std::{io, sync::Arc, time::Duration};
 

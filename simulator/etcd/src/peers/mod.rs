@@ -1,10 +1,10 @@
 //! The peer transport, which carries Raft messages between members.
 //!
-//! The receiver opens the connection: member A dials member B to get B's messages. B queues its messages for A in an
-//! outbox, and sends them over that connection.
+//! Each member dials its peers in order to receive their messages. A sender queues messages in one outbox per receiver,
+//! and writes them to the connection that the receiver opened.
 //!
-//! Invariants: A considers B connected while, and only while, A's connection for receiving B's messages is open. If B
-//! has no open connection on which to send to A, B drops its messages for A.
+//! Invariants: a peer counts as connected exactly while the connection that delivers its messages is open. A sender
+//! drops its messages if it has no connection to their receiver.
 
 mod dial;
 mod listener;
@@ -32,10 +32,10 @@ pub(super) struct Peers {
     own: u64,
     cluster: u64,
     process: Arc<Process>,
-    /// The URLs of peers that may be missing from this member's member list, by member ID (etcd's `AddRemote`). They
-    /// let this member catch up from a leader that it does not know yet.
+    /// Extra peer URLs, by member ID (etcd's `AddRemote`). With these, a lagging member can reach a leader that is not
+    /// in its member list yet.
     ///
-    /// This member fetches the URLs when it joins. A peer that joined while this member was down sends its own URLs.
+    /// The map is filled when this member joins, and whenever an unknown peer connects and sends its URLs.
     remotes: Mutex<BTreeMap<u64, Vec<String>>>,
     table: Mutex<BTreeMap<u64, Peer>>,
     /// The last mismatched cluster ID that was rejected. Used to log the mismatch only once.
@@ -46,8 +46,8 @@ pub(super) struct Peers {
 struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<OutgoingMessage>>,
-    /// Raft proposals to forward to this peer once it connects. Real etcd would not wait: it would send them over a
-    /// fallback connection.
+    /// Raft proposals that are queued until this peer connects. Real etcd has no such queue, and sends them at once
+    /// over a fallback connection.
     held_proposals: Vec<OutgoingMessage>,
     /// Tells the task that dials this peer which URLs to use. Dropping this channel sender stops that task.
     dial_urls: watch::Sender<Vec<Url>>,

@@ -46,15 +46,15 @@ pub(crate) enum PeerResponse {
     LeaseTtl(Option<(i64, i64)>),
     Hash(Option<u32>),
     HashAtRevision(Option<(i64, u32)>),
-    /// The peer accepted the request, but carrying it out failed with this error.
+    /// The peer tried the requested operation, which failed with this error.
     Refused(Failure),
-    /// The requester has a different cluster ID.
+    /// The peer rejected the request because the sender has a different cluster ID.
     OtherCluster,
-    /// The requester was removed from the cluster.
+    /// The peer rejected the request because the sender was removed from the cluster.
     Removed,
-    /// The requester is not a known member.
+    /// The peer rejected the request because it does not know the sender as a member.
     Unknown,
-    /// The request was addressed to another member ID, or its kind is unknown.
+    /// The peer rejected a request that was meant for another member, or that asked for an unknown operation.
     Misdirected,
 }
 

@@ -81,8 +81,8 @@ impl GrpcApi {
         }
     }
 
-    /// Runs the first steps of a gRPC call that only voters serve, and returns the caller's credentials. See
-    /// [`Self::begin_call_with_learner_check`] for the steps and errors.
+    /// Records a gRPC call in the call counts, and returns the caller's credentials. Fails if this member is a learner,
+    /// or if the client set `require-leader` and there is no leader.
     fn begin_call<T>(
         &self,
         method: &'static str,

@@ -72,8 +72,8 @@ struct Watcher {
     next_revision: i64,
     with_previous: bool,
     filters: Vec<i32>,
-    /// Whether this watcher gets the next periodic progress notification. Sending an event sets it to `Some(false)`,
-    /// because only idle watchers are notified. `None` if the client did not set `progress_notify`.
+    /// Whether this watcher is idle, and so gets the next periodic progress notification. `Some(false)` means that it
+    /// recently got an event. `None` means that the client did not set `progress_notify`.
     progress: Option<bool>,
 }
 

@@ -35,9 +35,8 @@ impl Server {
         }
     }
 
-    /// Compares this member's key-value hash with each peer's, at this member's current revision. Returns the lowest ID
-    /// among the peers that differ. Skips peers whose hash is not comparable: they lag, or compacted at another
-    /// revision.
+    /// Returns the lowest ID of a peer whose key-value hash differs from this member's, at this member's current
+    /// revision. Ignores peers that lag behind or were compacted at a different revision.
     async fn first_peer_with_different_hash(&self) -> Option<u64> {
         let (revision, own, mut peers) = self.with_member(|member| {
             let revision = member.state().store.revision();

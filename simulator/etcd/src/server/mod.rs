@@ -211,8 +211,8 @@ impl Server {
         }
     }
 
-    /// Returns `(next deadline, current time)` for the timer task, which is about to sleep. Also stores the deadline,
-    /// so that [`Self::set_timer`] knows whether to wake the task early.
+    /// Records the deadline that the timer task will sleep until, and returns `(deadline, current time)`.
+    /// [`Self::set_timer`] wakes the task early if it sets an earlier deadline.
     fn record_sleep_deadline(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();

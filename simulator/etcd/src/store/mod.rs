@@ -167,7 +167,7 @@ impl Store {
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
-    /// Lists all key versions for a snapshot, oldest first, as `(index in its transaction, is deleted, key-value)`.
+    /// Lists every stored version of every key, oldest first, as `(sub-revision, is tombstone, key-value)`.
     pub(super) fn dump(&self) -> impl Iterator<Item = (i64, bool, &PbKeyValue)> {
         self.versions.iter().map(|(at, version)| (at.position, version.deleted, &version.kv))
     }

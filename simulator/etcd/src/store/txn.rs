@@ -52,9 +52,9 @@ struct TxnBranchWriteSet {
 }
 
 impl TxnBranchWriteSet {
-    /// Records that the branch puts `keys`. Fails if a put or delete is already recorded for one of them.
+    /// Adds `keys` to this branch's puts. Fails if an earlier operation of the branch puts or deletes one of them.
     ///
-    /// `keys` itself may list a key twice, because both branches of a nested transaction may put the same key.
+    /// Duplicates within `keys` are allowed: they come from the alternative branches of a nested transaction.
     fn add_puts(&mut self, keys: Vec<Vec<u8>>) -> Result<(), Failure> {
         let is_deleted = |key: &[u8]| self.deletes.iter().any(|span| span.contains(key));
         if keys.iter().any(|key| self.puts.contains(key) || is_deleted(key)) {
@@ -137,7 +137,7 @@ impl Store {
 type TxnBranchChoices = VecDeque<bool>;
 
 impl WriteTxn<'_> {
-    /// Returns the IDs of the leases that the transaction's puts use. As in etcd, only branches that would run count.
+    /// Returns the lease IDs of the puts that the transaction would execute. As in etcd, the other branch is ignored.
     pub(crate) fn required_leases(&self, request: &PbTxnRequest) -> Vec<i64> {
         let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
         let branch = if succeeded { &request.success } else { &request.failure };
@@ -187,7 +187,7 @@ impl WriteTxn<'_> {
         choices: &mut TxnBranchChoices,
     ) -> Result<PbTxnResponse, Failure> {
         let succeeded =
-            choices.pop_front().expect("a branch was chosen for every transaction that runs");
+            choices.pop_front().expect("a transaction's branch should be chosen before it runs");
         let branch = if succeeded { &request.success } else { &request.failure };
         let responses = branch.iter().map(|op| self.execute_op(op, choices));
         Ok(PbTxnResponse {

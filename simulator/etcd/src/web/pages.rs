@@ -58,7 +58,7 @@ async fn route_request<B>(
         }
         _ if port == ListenPortKind::Peers => text_response(
             StatusCode::NOT_IMPLEMENTED,
-            format!("not modelled: HTTP GET {path} on the peer port\n"),
+            format!("not modelled: the simulator does not serve GET {path} on the peer port\n"),
         ),
         "/health" => handle_health(server, &query, read_mode).await,
         "/livez" if quirks.livez_and_readyz => handle_livez(&query),

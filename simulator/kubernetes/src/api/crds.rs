@@ -19,9 +19,7 @@ use super::{
 };
 use crate::object::Meta;
 
-/// How long the API server delays the creation of a custom resource whose CRD is new.
-///
-/// A CRD counts as new for the same length of time after it becomes `Established`.
+/// How long the API server delays creating a custom resource if its CRD became `Established` less than this long ago.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -34,7 +32,7 @@ pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
 }
 
 impl ApiServer {
-    /// Handles a stored CRD: queues it for reconciliation and, if its names are accepted, starts serving its kind.
+    /// Queues a newly written CRD for reconciliation. Also serves its kind if it is `NamesAccepted` or `Established`.
     pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
         if ["NamesAccepted", "Established"].iter().any(|kind| definition.condition_is_true(kind)) {
             self.registry.register_crd(definition);

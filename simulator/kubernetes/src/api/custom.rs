@@ -109,9 +109,8 @@ impl ServedCrdVersion {
     }
 }
 
-/// Returns the warning that clients get when they use a deprecated CRD version. This is the version's
-/// `deprecationWarning`, if set. The default text suggests a newer version (`defaultDeprecationWarning` in
-/// `customresource_handler.go`).
+/// Returns the warning for clients of a deprecated CRD version. If the version sets no `deprecationWarning`, the text
+/// suggests a newer version (`defaultDeprecationWarning` in `customresource_handler.go`).
 fn deprecation_warning(definition: &Value, version: &Value) -> String {
     if let Some(own) = version["deprecationWarning"].as_str() {
         return own.to_owned();

@@ -1,7 +1,6 @@
-//! The JSONPath subset used by printer columns, scale paths and selectable fields.
+//! The JSONPath subset that CRDs use for printer columns, the `scale` subresource and `selectableFields`.
 //!
-//! Supports `.a.b`, `['a.b']`, `[0]`, `[*]` and `[?(@.a=="b")]`. A path without matches gives an empty result, not an
-//! error.
+//! Supports `.a.b`, `['a.b']`, `[0]`, `[*]` and `[?(@.a=="b")]`. A path that matches nothing gives an empty result.
 
 use serde_json::Value;
 

@@ -28,9 +28,9 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
 
 /// Converts a quantity to canonical form, for example `1.5Gi` to `1536Mi`. Returns `None` if `text` is invalid.
 ///
-/// The amount is rounded up to a multiple of `precision_nanos`, in billionths of a unit. It is then written as a whole
-/// number with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary suffixes stay binary where
-/// possible.
+/// The canonical form is a whole number with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary
+/// suffixes stay binary where possible. The amount is first rounded up to a multiple of `precision_nanos`, which is in
+/// billionths: 1,000,000 means `1m`.
 pub(super) fn canonicalize_quantity(text: &str, precision_nanos: i128) -> Option<String> {
     let exact = parse_quantity_as_nanos(text)?;
     let amount =

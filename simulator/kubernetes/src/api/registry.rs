@@ -72,7 +72,7 @@ impl Registry {
             return;
         }
         let kind = CustomKind::from_crd(definition, before.is_some())
-            .expect("a CRD's schemas are validated before it is stored");
+            .expect("a stored CRD should have valid schemas");
         self.custom.insert(name.to_owned(), Arc::new(kind));
     }
 

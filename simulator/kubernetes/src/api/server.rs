@@ -83,7 +83,7 @@ impl ApiServer {
         let first = namespaces.into_iter().chain([(&SERVICES, own_service)]);
         for (r, object) in first.chain(classes) {
             let created = server.create(now, "kube-apiserver", r, object);
-            created.expect("a new cluster's initial objects are valid and have unique names");
+            created.expect("creating the initial objects of a new cluster should succeed");
         }
         server
     }

@@ -121,7 +121,10 @@ impl InProcessOperatorState {
         let weak = Arc::downgrade(operator);
         runtime.spawn(async move {
             let end = match running.await {
-                Ok(Ok(())) => "its main task returned without an error".to_owned(),
+                Ok(Ok(())) => {
+                    "its main task ended without an error, but should run until the test stops it"
+                        .to_owned()
+                }
                 Ok(Err(why)) => why,
                 Err(panic) => panic.to_string(),
             };

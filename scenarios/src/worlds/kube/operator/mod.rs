@@ -165,8 +165,8 @@ fn failed_to_run_error(command: &str, error: &std::io::Error) -> WorldOperationE
     WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 
-/// Checks that the cluster's CRD is installed, by listing its objects. The test does not install the CRD for an
-/// operator that is already deployed.
+/// Checks that the operator's CRD is installed, by listing its custom resources. An operator that is already deployed
+/// must bring its own CRD.
 async fn check_crd_installed(
     kube: &Client,
     namespace: &str,
@@ -179,8 +179,8 @@ async fn check_crd_installed(
     let kind = chaos::adapter::cluster_api_resource(adapter).kind;
     listed.map(drop).map_err(|error| {
         WorldSetupError(format!(
-            "failed to list {kind} objects in namespace {namespace}: {}\n  Is the operator \
-             deployed?{how}",
+            "failed to list {kind} objects in namespace {namespace}: {}\n  Check that the \
+             operator and its CRD are installed.{how}",
             format_error_chain(&error)
         ))
     })
@@ -207,6 +207,9 @@ async fn install_crd(kube: &Client) -> Result<(), WorldSetupError> {
     };
     match timeout(CRD_ESTABLISHED_TIMEOUT, established).await {
         Ok(result) => result.map_err(failed),
-        Err(_) => Err(world_setup_error(&doing, "timed out waiting for the CRD to be Established")),
+        Err(_) => Err(world_setup_error(
+            &doing,
+            "timed out waiting for its Established condition to become True",
+        )),
     }
 }

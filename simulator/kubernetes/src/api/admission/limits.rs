@@ -150,7 +150,10 @@ impl LimitRangeItemCheck<'_> {
             violations.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
-            violations.push("not modelled: a LimitRange with maxLimitRequestRatio".to_owned());
+            violations.push(
+                "not modelled: the simulator does not support maxLimitRequestRatio in a LimitRange"
+                    .to_owned(),
+            );
         }
     }
 

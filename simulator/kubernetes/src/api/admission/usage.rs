@@ -1,4 +1,4 @@
-//! Computes how much ResourceQuota an object or a namespace uses. Each kind supplies the usage of its objects.
+//! Computes how much ResourceQuota an object or a namespace uses, from the `uses` hook of each resource kind.
 //!
 //! Invariants: a terminated pod uses no CPU or memory quota, but still counts towards the number of objects.
 

@@ -101,7 +101,7 @@ pub(super) fn reconcile_accepted_names<'a>(
     (updated["status"] != definition["status"]).then_some(updated)
 }
 
-/// The resource and kind names already accepted in an API group.
+/// The names that the CRDs of one API group already use, according to their `status.acceptedNames`.
 #[derive(Default)]
 struct AcceptedCrdNames {
     resources: BTreeSet<String>,
@@ -122,10 +122,10 @@ impl AcceptedCrdNames {
         taken
     }
 
-    /// Returns a CRD's new `status.acceptedNames`, and the reason and message of the last name conflict, if any.
+    /// Computes a CRD's new `status.acceptedNames`. Each field, such as `plural`, gets its `desired` value unless
+    /// another CRD uses that name. On a conflict, the field keeps its `current` value.
     ///
-    /// A field such as `plural` conflicts if another CRD uses its `desired` value. That field keeps its `current`
-    /// value.
+    /// Also returns the condition reason and message for the last conflict, if any.
     fn accept_conflict_free_names(
         &self,
         desired: &Value,

@@ -76,7 +76,7 @@ fn validate(definition: &Value) -> Vec<StatusCause> {
         causes.push(StatusCause::invalid("spec.preserveUnknownFields", true, why));
     }
     if spec["conversion"]["strategy"] != "None" {
-        let message = "not modelled: a CRD conversion strategy other than None";
+        let message = "not modelled: the simulator supports only the CRD conversion strategy None";
         let at = "spec.conversion.strategy";
         causes.push(StatusCause::new("FieldValueNotSupported", at, message));
     }

@@ -88,8 +88,8 @@ pub(crate) struct Kind {
 
     /// Returns the grace period, in seconds, for deleting an object, given the period that the client requested.
     pub grace: Option<fn(&Value, Option<i64>) -> i64>,
-    /// An optional hook that runs when an object of this kind starts terminating. The hook replaces the default step,
-    /// which sets `deletionGracePeriodSeconds` and increments `generation`.
+    /// A kind-specific way to mark an object as terminating. If `None`, the server sets `deletionGracePeriodSeconds`
+    /// and increments `generation`.
     pub mark: Option<fn(Timestamp, &mut Value)>,
     /// Whether something other than `metadata.finalizers` blocks deletion, such as a Namespace's `spec.finalizers`.
     pub is_held: fn(&Value) -> bool,

@@ -22,6 +22,7 @@ pub static RESOURCE_QUOTAS: Resource = Resource::from_built_in_kind(&Kind {
 /// Rejects quotas with `scopes` or `scopeSelector`, which the simulator does not model.
 fn validate(quota: &Value) -> Vec<StatusCause> {
     let scopes = ["scopes", "scopeSelector"].into_iter().filter(|it| !quota["spec"][*it].is_null());
-    let why = "not modelled: a ResourceQuota with scopes or a scopeSelector";
+    let why = "not modelled: the simulator does not support scopes or scopeSelector in a \
+         ResourceQuota";
     scopes.map(|it| StatusCause::new("FieldValueNotSupported", format!("spec.{it}"), why)).collect()
 }

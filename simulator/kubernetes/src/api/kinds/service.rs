@@ -79,7 +79,7 @@ fn set_defaults(service: &mut Value) {
     }
 }
 
-/// Copies the allocated cluster IP and node ports from `live` if the update omits them.
+/// Keeps the cluster IP and node ports of the stored Service `live` if the updated `service` omits them.
 fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     drop_type_dependent_fields(&mut service["spec"], &live["spec"]);
     let has_node_ports = has_node_ports(&service["spec"]);

@@ -1,7 +1,7 @@
 //! RBAC authorization.
 //!
-//! Invariants: a request without an identity is the administrator's, and is always allowed. Authorization never
-//! changes an object, a revision or the random number generator.
+//! Invariants: a request that names no user acts as the cluster administrator, and is always allowed. Authorization
+//! changes no object or revision, and draws no random numbers.
 
 mod attributes;
 mod default_roles;
@@ -26,7 +26,8 @@ use super::{
     ApiError, ApiResult, ApiServer, Request, error::join_error_messages, verbs::rest::client_name,
 };
 
-/// The authorizer's internal state: roles and bindings hidden from clients, users by `User-Agent`, and past denials.
+/// The RBAC authorizer's state: the roles and bindings that are not stored as API objects, the user that each
+/// `User-Agent` acts as, and the denials so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RbacState {
     unstored: Vec<Arc<Value>>,
@@ -43,16 +44,16 @@ pub(super) struct AuthorizationDecision {
 impl ApiServer {
     /// Adds a role or binding that the authorizer enforces, but that clients cannot read or edit.
     ///
-    /// Unlike a normal create, this uses up no revision and draws no random UID. Either would change how the rest of a
-    /// seeded simulation runs.
+    /// Creating it through the API would consume a revision and a random UID. That would change the rest of the
+    /// simulation run for the same seed.
     pub fn add_unstored_rbac_object(&mut self, object: Value) {
         self.rbac.unstored.push(Arc::new(object));
     }
 
     /// Makes future requests with the `User-Agent` header `agent` act as the user `username`.
     ///
-    /// The client then needs no `Impersonate-User` header. That header would enlarge its requests, and so change their
-    /// latency on the simulated network.
+    /// This is an alternative to the `Impersonate-User` header. An extra header would change the timing of a run,
+    /// because simulated latency depends on the size of a request.
     pub fn map_user_agent_to_user(&mut self, agent: &str, username: &str) {
         self.rbac.users_by_agent.insert(agent.to_owned(), username.to_owned());
     }
@@ -63,7 +64,7 @@ impl ApiServer {
         &self.rbac.denials
     }
 
-    /// Returns the user that a request acts as, or `None` for the administrator.
+    /// Returns the user that a request acts as. `None` means the cluster administrator, who bypasses RBAC.
     pub(super) fn authenticate(&self, request: &Request) -> ApiResult<Option<User>> {
         let by_agent = || self.rbac.users_by_agent.get(client_name(request));
         let impersonated = User::from_impersonation_headers(request.headers())?;

@@ -1,7 +1,7 @@
-//! Finds the bindings that apply to a user, and the rules of the roles that they reference.
+//! Finds the role bindings that apply to a user, and the rules that those bindings grant.
 //!
-//! Invariants: if roles share a name, the one created through the API wins. It overrides a default role, and a role
-//! from [`ApiServer::add_unstored_rbac_object`].
+//! Invariants: a role created through the API overrides any other role of the same name, whether that is a Kubernetes
+//! default or comes from [`ApiServer::add_unstored_rbac_object`].
 
 use std::{collections::BTreeMap, fmt};
 
@@ -70,9 +70,9 @@ impl ApiServer {
         self.collect_aggregated_rules(role, &[])
     }
 
-    /// Returns the rules of `role`, including aggregated rules.
+    /// Returns the rules of `role`, including those that it aggregates from other ClusterRoles.
     ///
-    /// `parents` names the roles whose aggregation led to `role`. They are skipped to avoid cycles.
+    /// `parents` lists the roles that this recursion is already expanding. They are skipped to avoid cycles.
     fn rules_of_role<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         // A role without a UID, such as the default `admin`, is not stored. The aggregation controller never fills in
         // its rules, so compute them here.
@@ -84,7 +84,7 @@ impl ApiServer {
 
     /// Collects the rules of the ClusterRoles that the `aggregationRule` of `role` selects.
     ///
-    /// `parents` names the roles whose aggregation led to `role`. They are skipped to avoid cycles.
+    /// `parents` lists the roles that this recursion is already expanding. They are skipped to avoid cycles.
     fn collect_aggregated_rules<'a>(&'a self, role: &'a Value, parents: &[&str]) -> Vec<&'a Value> {
         let parents = [parents, &[role.name()]].concat();
         let mut candidates = BTreeMap::new();

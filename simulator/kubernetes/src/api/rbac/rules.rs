@@ -86,7 +86,7 @@ pub(super) fn format_as_go_string_slice(list: &[String]) -> String {
 
 /// Splits an RBAC rule into single permissions, each with one verb and one resource or URL.
 ///
-/// A `*` is not expanded. To grant `*`, a user must therefore hold `*`, not just every individual permission.
+/// A wildcard stays one permission. The escalation check therefore lets a user grant `*` only if the user holds `*`.
 fn split_into_permissions(rule: &Value) -> Vec<RequestAttributes> {
     let mut names: Vec<&str> = string_items(&rule["resourceNames"]).collect();
     if names.is_empty() {

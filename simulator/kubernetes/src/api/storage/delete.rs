@@ -130,8 +130,8 @@ pub(crate) fn check_preconditions(
     Ok(())
 }
 
-/// Returns the propagation policy for a delete request that sets none: `Orphan` for kinds that orphan by default, and
-/// otherwise `None`.
+/// Returns the default `propagationPolicy` for deleting `live`. This is `Orphan` for kinds that keep their dependents
+/// by default, such as Jobs, and otherwise `None`.
 fn default_propagation(resource: &Resource, live: &Value) -> Option<Propagation> {
     // The default must not override a policy that an earlier delete or a finalizer has already chosen.
     let is_chosen = live.is_terminating() || live.has_finalizer(FOREGROUND_FINALIZER);

@@ -162,8 +162,8 @@ impl ApiServer {
         self.store_unless_dry_run(writer, resource, object)
     }
 
-    /// Whether the stored object equals `served` after `served` is converted to the storage version. `served` is the
-    /// object as clients see it. The two can differ without any edit, if the CRD's storage version has changed.
+    /// Whether storing `served`, the object as clients see it, would leave the stored object unchanged. This can be
+    /// `false` even for an unedited object, if its CRD has a new storage version.
     fn matches_stored_object(&self, resource: &Resource, served: &Arc<Value>) -> bool {
         self.store.get(&resource.id, served.namespace(), served.name()).is_some_and(|stored| {
             Arc::ptr_eq(stored, served)

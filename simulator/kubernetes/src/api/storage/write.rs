@@ -30,7 +30,7 @@ const SIZE_CHECK_THRESHOLD_BYTES: usize = 4 * 1024;
 pub(crate) struct WriteContext<'a> {
     pub(crate) now: Timestamp,
     pub(crate) manager: &'a str,
-    /// The user who writes, or `None` for the administrator and the control plane.
+    /// The user making the write. `None` for the cluster administrator and built-in controllers, which bypass RBAC.
     pub(crate) user: Option<&'a User>,
     pub(crate) dry_run: bool,
     pub(crate) validation: FieldValidation,

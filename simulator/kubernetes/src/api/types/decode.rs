@@ -164,8 +164,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Rounds the quantity `value` up to a multiple of `precision_nanos`, and rewrites it in canonical form. For
-    /// example, a precision of 1,000,000 rounds to `1m`, as Kubernetes does in `SetDefaults_ResourceList`.
+    /// Rewrites the quantity `value` in canonical form, rounded up to a multiple of `precision_nanos` billionths. For
+    /// example, 1,000,000 rounds to multiples of `1m`, as Kubernetes does in `SetDefaults_ResourceList`.
     fn decode_quantity(&self, value: &mut Value, precision_nanos: i128) -> DecodeResult {
         let text = match &*value {
             Value::String(text) => text.clone(),

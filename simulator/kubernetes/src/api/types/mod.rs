@@ -52,7 +52,7 @@ pub(super) struct GoField {
     pub(super) of: GoType,
     /// Whether the schema requires the field. An empty list or map is dropped unless its field is required.
     pub(super) required: bool,
-    /// Whether a zero value (`0`, `""` or `false`) of this field is kept. If not, it is dropped as by `omitempty`.
+    /// Whether the field is serialized even when it is `0`, `""` or `false`. Otherwise, Go's `omitempty` drops it.
     pub(super) keeps_zero: bool,
 }
 

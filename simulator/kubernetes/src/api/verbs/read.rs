@@ -149,13 +149,11 @@ impl ApiServer {
             return Ok(Reply::text(204, "").into());
         }
         let source = self.logs.as_ref().ok_or_else(|| {
-            ApiError::not_modelled(
-                "reading a pod's log. This simulated cluster keeps no container logs",
-            )
+            ApiError::not_modelled("this simulated cluster keeps no container logs")
         })?;
         if call.query.is_flag_true("follow") {
             return Err(ApiError::not_modelled(
-                "following a pod's log. Run `kubectl logs` without -f",
+                "the simulator cannot stream logs. Run `kubectl logs` without -f",
             ));
         }
         let mut lines = source(&LogRequest {

@@ -60,7 +60,7 @@ pub(crate) struct ParsedApiRequest<'a> {
     pub(crate) now: Timestamp,
     pub(crate) request: &'a Request,
     pub(crate) query: Query,
-    /// The user that the request acts as, or `None` for the administrator.
+    /// The user that the request acts as. `None` means the cluster administrator, who bypasses RBAC.
     pub(crate) user: Option<User>,
 }
 

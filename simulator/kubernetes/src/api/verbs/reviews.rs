@@ -19,7 +19,7 @@ const AUTHORIZATION_GROUP: &str = "authorization.k8s.io";
 const AUTHENTICATION_GROUP: &str = "authentication.k8s.io";
 
 impl ApiServer {
-    /// Handles a review request. Returns `None` if `path` is not a review endpoint.
+    /// Handles a request such as a `SubjectAccessReview` or `SelfSubjectReview`. Returns `None` for any other `path`.
     pub(crate) fn handle_review(
         &self,
         call: &ParsedApiRequest,

@@ -160,8 +160,8 @@ fn server_side_apply_to_scale(
     misplaced.map_or(Ok(written), Err)
 }
 
-/// Builds the 500 error with which kube-apiserver (up to 1.34) fails a server-side apply to a custom resource's
-/// `scale`. This happens if the apply changes the replica count, or if no field manager owns that count yet.
+/// Builds the 500 error that kube-apiserver (up to 1.34) returns for a server-side apply to a custom resource's
+/// `scale`. The apply fails in this way if it changes the replica count, or if no field manager owns that count yet.
 fn crd_scale_apply_error(
     failed_step: &str,
     scale: &Resource,
@@ -213,8 +213,8 @@ fn build_scale_subresource(paths: &ScalePaths, object: &Value) -> Value {
     build_scale(&meta.into(), number(&paths.spec), number(&paths.status), &selector)
 }
 
-/// Rebuilds a `Scale` request body with `replicas` as its `spec.replicas`. Unknown and empty fields of the spec and
-/// status are dropped as in [`build_scale`], which mirrors kube-apiserver's decoding.
+/// Returns the `Scale` in `body` with `spec.replicas` set to `replicas`. Like kube-apiserver, drops unknown and empty
+/// fields from the spec and status.
 fn normalize_scale(body: &Value, replicas: i64) -> Value {
     let status = &body["status"];
     let selector = status["selector"].as_str().unwrap_or_default();

@@ -337,8 +337,8 @@ pub(crate) fn fill_and_check_name_from_url(
     Ok(object)
 }
 
-/// Fills in a missing name or namespace in a server-side apply body from the URL, and returns the body. If the body
-/// contradicts the URL, the error is returned next to the body, so that the caller can report field conflicts first.
+/// Copies a missing name or namespace from the URL into a server-side apply body. Returns the body, plus an error if it
+/// names another object than the URL. That error is deferred so that the caller can report field conflicts first.
 pub(crate) fn fill_and_check_apply_name(
     target: &ResourcePath,
     mut applied: Value,
@@ -370,8 +370,8 @@ fn prefix_error_with_name(
     ApiError::new(500, "", message)
 }
 
-/// Removes from `applied` the fields that a server-side apply to `subresource` may not write. An apply to `status` may
-/// write only status and metadata. If `resource` has a status subresource, no other apply may write `status`.
+/// Removes the fields that a server-side apply may not write. An apply to the `status` subresource keeps only status
+/// and metadata. Any other apply loses its `status`, if `resource` has a status subresource.
 fn retain_writable_fields(resource: &Resource, subresource: &str, applied: &mut Value) {
     let fields = metadata::ensure_object(applied);
     match subresource {
