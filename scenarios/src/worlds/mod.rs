@@ -87,7 +87,7 @@ pub fn prepare_world(
 ) -> Result<WorldSetupOutcome, WorldSetupError> {
     match kind {
         WorldKind::Sim => Ok(WorldSetupOutcome::Here(PreparedWorld::Sim)),
-        WorldKind::Process => prepare_process(etcd_path),
+        WorldKind::Process => prepare_process_world(etcd_path),
         WorldKind::Serve => Err(WorldSetupError(
             "--world serve works only with `scenarios run --operator COMMAND --adapter FILE`"
                 .to_owned(),
@@ -111,7 +111,7 @@ fn prepare_kube_world(options: &KubeOptions) -> Result<WorldSetupOutcome, WorldS
 }
 
 #[cfg(target_os = "linux")]
-fn prepare_process(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
+fn prepare_process_world(etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
     let program =
         EtcdBinary::find(etcd_path).map_err(|error| WorldSetupError(error.to_string()))?;
     prepare_sandboxed_world(|enclosure| PreparedWorld::Process {
@@ -169,7 +169,7 @@ pub fn prepare_with_operator(
 }
 
 #[cfg(not(target_os = "linux"))]
-fn prepare_process(_etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
+fn prepare_process_world(_etcd_path: Option<&Path>) -> Result<WorldSetupOutcome, WorldSetupError> {
     Err(WorldSetupError(
         "`--world process` requires Linux namespaces. On this system, use `--world sim` or `--world \
          kube`"

@@ -130,7 +130,7 @@ impl RaftNode {
     }
 
     /// Whether `message` is a ReadIndex response whose sender is not a known voter or learner.
-    pub(super) fn is_read_index_from_non_member(&self, message: &Message) -> bool {
+    pub(super) fn is_read_index_reply_from_unknown_peer(&self, message: &Message) -> bool {
         message.get_msg_type() == MessageType::MsgReadIndexResp
             && self.node.raft.prs().get(message.from).is_none()
     }

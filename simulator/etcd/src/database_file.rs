@@ -28,11 +28,11 @@ const USERS_BUCKET: &str = "authUsers";
 const ROLES_BUCKET: &str = "authRoles";
 /// Buckets that every etcd database has, and that the simulator leaves empty.
 const EMPTY_BUCKETS: [&str; 2] = ["members", "members_removed"];
-const SYNTHETIC_DATA_BUCKET: &str = "simulated";
+const DATABASE_PADDING_BUCKET: &str = "simulated";
 
 const CLUSTER_VERSION_KEY: &str = "clusterVersion";
 const STORAGE_VERSION_KEY: &str = "storageVersion";
-const SYNTHETIC_DATA_SIZE_KEY: &str = "madeUp";
+const PADDING_SIZE_KEY: &str = "madeUp";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DecodeStateError {
@@ -81,10 +81,9 @@ pub(super) fn encode_database(
     for name in EMPTY_BUCKETS {
         bucket(name, &mut std::iter::empty());
     }
-    if state.store.synthetic_bytes() > 0 {
-        let synthetic =
-            new_bucket_row(SYNTHETIC_DATA_SIZE_KEY, state.store.synthetic_bytes().to_be_bytes());
-        bucket(SYNTHETIC_DATA_BUCKET, &mut std::iter::once(synthetic));
+    if state.store.padding_bytes() > 0 {
+        let synthetic = new_bucket_row(PADDING_SIZE_KEY, state.store.padding_bytes().to_be_bytes());
+        bucket(DATABASE_PADDING_BUCKET, &mut std::iter::once(synthetic));
     }
     let (last, head) = writer.finish();
     [&head[..], &pages, &last].concat()
@@ -171,10 +170,10 @@ async fn read_state_dump(
         (read_bucket(database, AUTH_BUCKET).await?, read_bucket(database, USERS_BUCKET).await?);
     let auth = AuthStore::from_rows(&own, &users, &read_bucket(database, ROLES_BUCKET).await?);
     dump.auth = Some(auth.ok_or(DecodeStateError::Row(AUTH_BUCKET))?);
-    if let Some(synthetic) = read_bucket(database, SYNTHETIC_DATA_BUCKET).await?.pop() {
+    if let Some(synthetic) = read_bucket(database, DATABASE_PADDING_BUCKET).await?.pop() {
         let bytes = synthetic.value.as_ref().try_into();
         dump.synthetic =
-            i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(SYNTHETIC_DATA_BUCKET))?);
+            i64::from_be_bytes(bytes.map_err(|_| DecodeStateError::Row(DATABASE_PADDING_BUCKET))?);
     }
     Ok((dump, scheduled))
 }

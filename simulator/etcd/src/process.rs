@@ -110,8 +110,9 @@ impl ProcessHandle {
         let server = self.server()?;
         let is_metrics =
             |member: &Member| member.config().listen_metrics.iter().any(|url| url.port() == port);
-        let status =
-            server.with_member(is_metrics).then(|| web::peek_http_status(&server, path))?;
+        let status = server
+            .with_member(is_metrics)
+            .then(|| web::predict_metrics_port_status(&server, path))?;
         Some(status?.as_u16())
     }
 

@@ -80,8 +80,8 @@ impl ReplicatedState {
         if let Some(caller) = &command.caller {
             self.authorize(caller, op)?;
         }
-        self.check_corrupt_alarm_allows(op)?;
-        self.check_nospace_alarm_allows(op)?;
+        self.reject_during_corrupt_alarm(op)?;
+        self.reject_during_nospace_alarm(op)?;
         match op {
             Op::Put(put) => {
                 self.check_lease_exists(put.lease)?;
@@ -131,11 +131,11 @@ impl ReplicatedState {
                 Ok(Applied::Nothing)
             }
             Op::Grow(0) => {
-                self.store.clear_synthetic_bytes();
+                self.store.remove_padding();
                 Ok(Applied::Nothing)
             }
             Op::Grow(bytes) => {
-                self.store.inflate_size_to(*bytes);
+                self.store.pad_to_size(*bytes);
                 Ok(Applied::Nothing)
             }
         }
@@ -216,7 +216,7 @@ impl ReplicatedState {
     }
 
     /// Rejects changes to keys and leases while any member has a CORRUPT alarm.
-    fn check_corrupt_alarm_allows(&self, op: &Op) -> Result<(), Failure> {
+    fn reject_during_corrupt_alarm(&self, op: &Op) -> Result<(), Failure> {
         use Op::*;
         let changes_data =
             matches!(op, Put(_) | Delete(_) | Txn(_) | Compact(_) | LeaseGrant(_) | LeaseRevoke(_));
@@ -224,7 +224,7 @@ impl ReplicatedState {
     }
 
     /// Rejects puts, transactions with puts, and lease grants while a NOSPACE alarm is active.
-    fn check_nospace_alarm_allows(&self, op: &Op) -> Result<(), Failure> {
+    fn reject_during_nospace_alarm(&self, op: &Op) -> Result<(), Failure> {
         let grows = match op {
             Op::Put(_) | Op::LeaseGrant(_) => true,
             Op::Txn(txn) => super::store::txn_puts(txn),
@@ -295,7 +295,7 @@ impl ReplicatedState {
             downgrade: self.downgrade.clone().unwrap_or_default(),
             revision: self.store.revision(),
             compacted: self.store.compact_revision(),
-            synthetic: self.store.synthetic_bytes(),
+            synthetic: self.store.padding_bytes(),
             is_damaged: self.store.is_corrupt(),
             versions: self.store.dump().map(version).collect(),
             leases: self.leases.iter().map(|(&id, &ttl)| LeaseDump { id, ttl }).collect(),

@@ -37,7 +37,7 @@ impl SimNetworkBridge {
         host: HostId,
         instrumentation: Option<ClientInstrumentation>,
     ) -> io::Result<OwnedFd> {
-        let (namespace, (listeners, dns_socket)) = network::create_loopback_namespace(|| {
+        let (namespace, (listeners, dns_socket)) = network::create_catch_all_net_namespace(|| {
             let listen = |port| net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port));
             let listeners = Gateway::PROXIED_PORTS.map(listen);
             Ok((listeners, net::UdpSocket::bind((CLUSTER_DNS_IP, dns::PORT))?))

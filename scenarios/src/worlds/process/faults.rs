@@ -72,8 +72,8 @@ impl ProcessFaultInjector {
         Ok(())
     }
 
-    /// Drops all packets from `from` to `to`, in that direction only, until [`ProcessFaultInjector::remove_one_way_partition`]. Applies to
-    /// the pods' current IPs.
+    /// Drops all packets from `from` to `to`, in that direction only, until
+    /// [`ProcessFaultInjector::remove_one_way_partition`]. Applies to the pods' current IPs.
     ///
     /// # Errors
     /// When a pod is missing or the netlink request fails.

@@ -20,7 +20,7 @@ pub(super) fn replace_volume_files(
 ) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let old = fs::read_link(folder.join(CURRENT_DATA_SYMLINK)).ok();
-    let new = next_content_dir_name(old.as_deref());
+    let new = next_volume_data_dir_name(old.as_deref());
     fs::create_dir(folder.join(&new))?;
     for (name, content) in files {
         fs::write(folder.join(&new).join(name), content)?;
@@ -32,7 +32,7 @@ pub(super) fn replace_volume_files(
     old.map_or(Ok(()), |old| fs::remove_dir_all(folder.join(old)))
 }
 
-fn next_content_dir_name(old: Option<&Path>) -> PathBuf {
+fn next_volume_data_dir_name(old: Option<&Path>) -> PathBuf {
     let number = old.and_then(|path| path.to_str()?.trim_start_matches('.').parse::<u64>().ok());
     PathBuf::from(format!("..{}", number.unwrap_or(0) + 1))
 }
@@ -46,7 +46,9 @@ fn sync_file_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::R
     }
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
-        if !is_kubelet_entry(&name) && !name.to_str().is_some_and(|name| files.contains_key(name)) {
+        if !is_kubelet_internal_file(&name)
+            && !name.to_str().is_some_and(|name| files.contains_key(name))
+        {
             fs::remove_file(folder.join(name))?;
         }
     }
@@ -54,7 +56,7 @@ fn sync_file_symlinks(folder: &Path, files: &BTreeMap<String, Vec<u8>>) -> io::R
 }
 
 /// Whether `name` is one of the kubelet's own entries, such as `..data`. ConfigMap keys cannot start with `..`.
-fn is_kubelet_entry(name: &OsStr) -> bool {
+fn is_kubelet_internal_file(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"..")
 }
 
@@ -69,7 +71,7 @@ mod tests {
     fn visible_files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
         let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
         names
-            .filter(|name| !is_kubelet_entry(name))
+            .filter(|name| !is_kubelet_internal_file(name))
             .map(|name| (name.to_str().unwrap().to_owned(), fs::read(folder.join(&name)).unwrap()))
             .collect()
     }

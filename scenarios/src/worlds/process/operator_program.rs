@@ -165,7 +165,7 @@ impl OperatorSupervisor {
         Ok(exit)
     }
 
-    fn operator_write_call_count(&self) -> u64 {
+    fn write_request_count(&self) -> u64 {
         CallCounts::from(&self.counter).total_write_count()
     }
 
@@ -181,7 +181,7 @@ impl OperatorSupervisor {
     fn kill(&self) {
         let mut state = self.state.lock();
         (state.process, state.was_killed) = (None, true);
-        state.last_kill = Some((Instant::now(), self.operator_write_call_count()));
+        state.last_kill = Some((Instant::now(), self.write_request_count()));
         drop(state);
         self.world.net().kill(self.host, KillMode::Process);
     }
@@ -203,8 +203,7 @@ impl OperatorUnderTest for OperatorProgram {
     fn is_dead(&self) -> bool {
         let state = self.supervisor.state.lock();
         let stands_by = |(at, writes): (Instant, u64)| {
-            at.elapsed() < LEASE_ACQUIRE_TIMEOUT
-                && writes == self.supervisor.operator_write_call_count()
+            at.elapsed() < LEASE_ACQUIRE_TIMEOUT && writes == self.supervisor.write_request_count()
         };
         state.was_killed || state.last_kill.is_some_and(stands_by)
     }

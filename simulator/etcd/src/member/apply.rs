@@ -43,7 +43,7 @@ impl Member {
         let revision = self.state.store.revision();
         let result = self.state.apply(&command, self.quirks());
         if let Some(op) = &command.op {
-            self.has_new_padding |= matches!(op, Op::Grow(_));
+            self.padding_needs_snapshot |= matches!(op, Op::Grow(_));
             self.leases.on_op_applied(op, result.is_ok(), now);
             if matches!(op, Op::UpdateMember(_) | Op::Publish(_)) {
                 self.effects.members_changed = true;
@@ -75,7 +75,7 @@ impl Member {
         if result.is_ok() {
             self.apply_valid_membership_change(&raw, change);
         }
-        if self.stopped && self.simulate_goroutine_race(request) {
+        if self.stopped && self.random_race_outcome(request) {
             // A member that removes itself races between stopping and responding, so the client gets the member list or
             // "server stopped". Both were observed on leaders and followers.
             return;

@@ -24,7 +24,7 @@ use super::{
     consensus::{RaftNode, RaftOutput, RaftPanic, RaftTiming, splitmix64},
     disk::{DataDir, DataDirHandle},
     failure::Failure,
-    raft_log::index_and_term,
+    raft_log::snapshot_index_and_term,
     state::{Applied, ReplicatedState},
     version::{Quirks, Version},
 };
@@ -53,10 +53,10 @@ pub(super) struct Member {
     snapshot_at: u64,
     /// Whether a Raft snapshot is due because [`Op::Grow`] changed the padding that simulates a large database. Only a
     /// snapshot can transfer the padding to other members, because the Raft log does not contain it.
-    has_new_padding: bool,
+    padding_needs_snapshot: bool,
     allocated: i64,
     format: Option<Version>,
-    links: BTreeMap<u64, PeerLink>,
+    links: BTreeMap<u64, PeerConnection>,
     waiting: BTreeMap<u64, ResponseSender<Applied>>,
     next_request: u64,
     reads: PendingReads,
@@ -71,7 +71,7 @@ pub(super) struct Member {
 
 /// An open connection that delivers a peer's Raft messages. Holds its start time and the peer's etcd version.
 #[derive(Clone, Copy, Debug)]
-struct PeerLink {
+struct PeerConnection {
     since: Duration,
     version: Version,
 }
@@ -149,7 +149,7 @@ impl Member {
         let (election, pre_vote) = (config.election_ticks(), config.pre_vote);
         let timing = RaftTiming { election, heartbeat: 1, pre_vote };
         let applied = data.log.hard_state().commit;
-        let snapshot_at = index_and_term(data.log.latest_snapshot()).0;
+        let snapshot_at = snapshot_index_and_term(data.log.latest_snapshot()).0;
         let members = state.members.conf_state();
         let mut raft = RaftNode::start(id, data.log, members, applied, timing, seed, dir.clone());
         if is_first {
@@ -168,7 +168,7 @@ impl Member {
             applied,
             replayed: Some(data.synced_commit),
             snapshot_at,
-            has_new_padding: false,
+            padding_needs_snapshot: false,
             allocated: data.allocated.max(state.store.bytes()),
             format: data.format,
             state,
@@ -234,7 +234,7 @@ impl Member {
     /// After a restart, both are stale until the member reaches a quorum:
     /// - `committed` is 0.
     /// - `applied` is the log's commit index at startup, even if the database contains later entries.
-    pub(super) fn committed_and_applied_metrics(&self) -> (u64, u64) {
+    pub(super) fn proposal_metrics(&self) -> (u64, u64) {
         let applied = self.replayed.unwrap_or(self.applied);
         (self.raft.written_commit_index(), applied)
     }
@@ -311,7 +311,7 @@ impl Member {
             return;
         }
         self.record_received_message(&message, now);
-        if self.raft.is_read_index_from_non_member(&message)
+        if self.raft.is_read_index_reply_from_unknown_peer(&message)
             && self.quirks().reads_need_a_listed_leader
         {
             return;
@@ -337,7 +337,7 @@ impl Member {
     pub(super) fn on_peer_connected(&mut self, peer: u64, version: Version, now: Duration) {
         self.ticks.mark_cluster_unstable(now);
         let since = self.links.get(&peer).map_or(now, |link| link.since);
-        self.links.insert(peer, PeerLink { since, version });
+        self.links.insert(peer, PeerConnection { since, version });
     }
 
     pub(super) fn on_peer_disconnected(&mut self, peer: u64, now: Duration) {
@@ -473,7 +473,7 @@ impl Member {
 
     /// Picks the winner of a race between two etcd goroutines, as a pseudo-random boolean. The result is reproducible:
     /// it depends only on `salt` and the member's next request ID.
-    pub(super) fn simulate_goroutine_race(&self, salt: u64) -> bool {
+    pub(super) fn random_race_outcome(&self, salt: u64) -> bool {
         splitmix64(self.next_request ^ salt) & 1 == 0
     }
 

@@ -8,7 +8,9 @@ use prost::Message as _;
 use raft::eraftpb::Snapshot;
 
 use super::Member;
-use crate::{command::ReplicatedStateDump, raft_log::index_and_term, state::ReplicatedState};
+use crate::{
+    command::ReplicatedStateDump, raft_log::snapshot_index_and_term, state::ReplicatedState,
+};
 
 impl Member {
     /// Takes a Raft snapshot and compacts the log if enough entries were applied since the last snapshot. Also prepares
@@ -16,7 +18,7 @@ impl Member {
     pub(super) fn snapshot_if_due(&mut self) {
         let since = self.applied.saturating_sub(self.snapshot_at);
         let first = self.snapshot_at == 0 && since > self.config.first_compaction;
-        if std::mem::take(&mut self.has_new_padding) {
+        if std::mem::take(&mut self.padding_needs_snapshot) {
             self.compact_log(0);
         } else if self.state.was_downgraded || first || since > self.config.snapshot_count {
             self.compact_log(self.config.catch_up);
@@ -45,7 +47,7 @@ impl Member {
 
     /// Replaces the applied state with a snapshot received from the leader.
     pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, now: Duration) {
-        let index = index_and_term(snapshot).0;
+        let index = snapshot_index_and_term(snapshot).0;
         self.state = decode_snapshot(snapshot);
         self.applied = index;
         self.replayed = None;

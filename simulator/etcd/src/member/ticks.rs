@@ -34,11 +34,11 @@ pub(super) struct TickSchedule {
     count: u64,
     /// When the cluster last looked unstable. Signs of instability are a peer connecting or disconnecting, and Raft
     /// messages such as vote requests (see [`is_steady_state_message`]).
-    last_unsettled_at: Duration,
+    last_unstable_at: Duration,
     leader_seen_at: Duration,
     /// The time until which this follower's election timer is paused. The simulator skips some heartbeats to save CPU
     /// time, so without the pause the follower would time out too early.
-    grace_until: Duration,
+    election_timer_paused_until: Duration,
     /// Whether the simulation currently injects no faults. Members may then skip all heartbeats to save CPU time.
     is_idle: bool,
 }
@@ -50,9 +50,9 @@ impl TickSchedule {
             last: now,
             planned: 1,
             count: 0,
-            last_unsettled_at: now,
+            last_unstable_at: now,
             leader_seen_at: now,
-            grace_until: now,
+            election_timer_paused_until: now,
             is_idle: false,
         }
     }
@@ -63,7 +63,7 @@ impl TickSchedule {
     }
 
     pub(super) fn mark_cluster_unstable(&mut self, now: Duration) {
-        self.last_unsettled_at = now;
+        self.last_unstable_at = now;
     }
 
     /// Whether a task that runs every `interval` is due at this tick.
@@ -166,7 +166,7 @@ impl Member {
         match self.raft.ticks_to_election() {
             Some(_) if self.can_skip_heartbeats(self.ticks.last) => IDLE_WAKE_INTERVAL_TICKS,
             Some(ticks) => {
-                let grace = self.ticks.grace_until.saturating_sub(self.ticks.last);
+                let grace = self.ticks.election_timer_paused_until.saturating_sub(self.ticks.last);
                 ticks as u64 + (grace.as_micros() / self.ticks.heartbeat.as_micros().max(1)) as u64
             }
             None => IDLE_WAKE_INTERVAL_TICKS,
@@ -176,7 +176,7 @@ impl Member {
     /// Whether Raft should receive the tick scheduled for `tick_time`. Ticks are withheld while the simulator skips
     /// heartbeats to save CPU time, so that followers do not time out and start an election.
     pub(super) fn should_tick_raft(&self, tick_time: Duration) -> bool {
-        (tick_time > self.ticks.grace_until || self.is_leader())
+        (tick_time > self.ticks.election_timer_paused_until || self.is_leader())
             && !self.can_skip_heartbeats(tick_time)
     }
 
@@ -204,7 +204,7 @@ impl Member {
         let all_linked =
             self.state.members.ids().all(|id| id == self.id || self.links.contains_key(&id));
         all_linked
-            && now.saturating_sub(self.ticks.last_unsettled_at) >= DELAY_BEFORE_SKIPPING_HEARTBEATS
+            && now.saturating_sub(self.ticks.last_unstable_at) >= DELAY_BEFORE_SKIPPING_HEARTBEATS
     }
 
     /// Removes most periodic heartbeats from the outgoing `messages` if this member leads a stable cluster. This saves
@@ -216,7 +216,7 @@ impl Member {
             && self.is_cluster_stable(now)
             && !self.ticks.is_due(STABLE_CLUSTER_HEARTBEAT_INTERVAL)
         {
-            messages.retain(|message| !is_heartbeat_without_read_index(message));
+            messages.retain(|message| !is_periodic_heartbeat(message));
         }
     }
 
@@ -234,7 +234,7 @@ impl Member {
         let skipped = STABLE_CLUSTER_HEARTBEAT_INTERVAL.saturating_sub(self.ticks.heartbeat);
         let grace = if is_sparse { skipped / 2 } else { Duration::ZERO };
         self.ticks.leader_seen_at = now;
-        self.ticks.grace_until = now + grace;
+        self.ticks.election_timer_paused_until = now + grace;
     }
 
     /// Restarts this follower's election timer if the disconnected leader had been skipping heartbeats.
@@ -242,15 +242,15 @@ impl Member {
     /// The simulator skips heartbeats to save CPU time. A real leader would have sent one just before it disconnected,
     /// so the election timeout must count from now.
     pub(super) fn on_leader_disconnected(&mut self, now: Duration) {
-        if self.ticks.grace_until > self.ticks.leader_seen_at {
-            self.ticks.grace_until = now;
+        if self.ticks.election_timer_paused_until > self.ticks.leader_seen_at {
+            self.ticks.election_timer_paused_until = now;
             self.raft.restart_election_timer();
         }
     }
 }
 
 /// Whether `message` is a plain heartbeat, as opposed to one that confirms leadership for a linearizable read.
-fn is_heartbeat_without_read_index(message: &Message) -> bool {
+fn is_periodic_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn keep_peer_stream_open(
                 urls.get(attempt % urls.len().max(1)).cloned()
             };
             let ended = match &url {
-                Some(url) => run_stream_once(&server, peer, url, &dialled_by_peer).await,
+                Some(url) => dial_and_receive_from_peer(&server, peer, url, &dialled_by_peer).await,
                 None => StreamEndReason::Rejected,
             };
             server.with_member_mut(|member, now| member.on_peer_disconnected(peer, now));
@@ -86,7 +86,7 @@ enum StreamEndReason {
     Rejected,
 }
 
-async fn run_stream_once(
+async fn dial_and_receive_from_peer(
     server: &Arc<Server>,
     peer: u64,
     url: &Url,
@@ -103,7 +103,7 @@ async fn run_stream_once(
                 let kind = tokio::select! {
                     biased;
                     kind = receive_messages(server, peer, &reply, stream, dialled_by_peer) => kind,
-                    () = run_outbound_pipeline(server, peer, url, dialled_by_peer) => io::ErrorKind::Other,
+                    () = send_over_fallback_connection(server, peer, url, dialled_by_peer) => io::ErrorKind::Other,
                 };
                 let process = server.process();
                 process.trace(format_args!("lost the stream from peer {peer:x}: {kind}"));
@@ -121,7 +121,7 @@ async fn run_stream_once(
 ///
 /// Normally `peer` connects to this member to fetch its messages. The fallback is used when `peer` fails to connect,
 /// for example because it has an outdated address for this member.
-async fn run_outbound_pipeline(
+async fn send_over_fallback_connection(
     server: &Arc<Server>,
     peer: u64,
     url: &Url,
@@ -166,7 +166,7 @@ async fn receive_messages(
                 Ok(body) => body,
                 Err(error) => return error.kind(),
             },
-            () = wait_until_stream_stale(dialled_by_peer) => return io::ErrorKind::TimedOut,
+            () = wait_until_redial_needed(dialled_by_peer) => return io::ErrorKind::TimedOut,
         };
         if body.is_empty() {
             continue;
@@ -183,7 +183,7 @@ async fn receive_messages(
 ///
 /// The wait ends when TCP keepalive times out. It ends early if the peer dials this member, which suggests that the
 /// peer has restarted.
-async fn wait_until_stream_stale(dialled_by_peer: &Notify) {
+async fn wait_until_redial_needed(dialled_by_peer: &Notify) {
     sleep(STREAM_STALL_TIMEOUT).await;
     // Both the timeout and the notification end the wait. Real etcd always waits for the timeout, and meanwhile gets
     // the restarted peer's messages over a fallback connection (the "pipeline").

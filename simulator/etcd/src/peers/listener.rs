@@ -90,7 +90,7 @@ async fn handle_request(
     server: &Arc<Server>,
     request: &PeerRequest,
 ) -> (PeerResponse, ConnectionMode) {
-    let Some(kind) = request.request_kind() else {
+    let Some(kind) = request.decode_operation() else {
         return (PeerResponse::Misdirected, ConnectionMode::Nothing);
     };
     let response = match kind {
@@ -99,7 +99,7 @@ async fn handle_request(
             PeerResponse::Members(server.with_member(|member| member.state().members.list()))
         }
         PeerOperation::Version => PeerResponse::Version,
-        _ => match rejection_for_invalid_peer(server, request) {
+        _ => match reject_if_invalid_peer(server, request) {
             Some(rejection) => rejection,
             None => return handle_member_request(server, request, kind).await,
         },
@@ -107,7 +107,7 @@ async fn handle_request(
     (response, ConnectionMode::Nothing)
 }
 
-fn rejection_for_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
+fn reject_if_invalid_peer(server: &Arc<Server>, request: &PeerRequest) -> Option<PeerResponse> {
     let (cluster, own, is_removed) = server.with_member(|member| {
         let state = member.state();
         (state.cluster, member.id(), state.members.is_removed(request.from))

@@ -110,7 +110,7 @@ impl PeerRequest {
         Self { kind, argument, cluster, from, to, urls: Vec::new() }
     }
 
-    pub(crate) fn request_kind(&self) -> Option<PeerOperation> {
+    pub(crate) fn decode_operation(&self) -> Option<PeerOperation> {
         Some(match self.kind {
             1 => PeerOperation::Stream,
             2 => PeerOperation::Members,
@@ -250,7 +250,7 @@ mod tests {
     fn requests_and_responses_round_trip() {
         use PeerOperation::{Hash, Members, Promote, RenewLease, Stream};
         for request in [Stream, Promote(u64::MAX), RenewLease(-5), Members, Hash(7)] {
-            assert_eq!(PeerRequest::new(request, 1, 2, 3).request_kind(), Some(request));
+            assert_eq!(PeerRequest::new(request, 1, 2, 3).decode_operation(), Some(request));
         }
         for response in [
             PeerResponse::Streaming,

@@ -24,7 +24,7 @@ use crate::server::Server;
 
 /// How many chunks of a snapshot are sent per second. The chunk size is the bandwidth divided by this number. A
 /// snapshot smaller than one chunk is sent as an ordinary Raft message instead.
-const CHUNKS_PER_SECOND: u64 = 10;
+const SNAPSHOT_CHUNKS_PER_SECOND: u64 = 10;
 /// How long the receiver of a snapshot waits for more data before it closes the connection (`ConnReadTimeout` in etcd's
 /// `rafthttp`).
 const SNAPSHOT_READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ const TCP_RETRANSMIT_TIMEOUT: Duration = Duration::from_secs(924);
 pub(crate) fn start_snapshot_transfer_if_large(server: &Arc<Server>, message: &Message) -> bool {
     let size = server.with_member(|member| member.state().store.bytes());
     let size = u64::try_from(size).unwrap_or_default();
-    if size < server.process().bandwidth_bytes_per_second() / CHUNKS_PER_SECOND {
+    if size < server.process().bandwidth_bytes_per_second() / SNAPSHOT_CHUNKS_PER_SECOND {
         return false;
     }
     let copying = run_snapshot_transfer(Arc::clone(server), message.clone(), size);
@@ -76,8 +76,9 @@ async fn send_snapshot(server: &Arc<Server>, message: &Message, size_bytes: u64)
     }
     let mut left = size_bytes;
     while left > 0 {
-        let bandwidth = server.process().bandwidth_bytes_per_second().max(CHUNKS_PER_SECOND);
-        let chunk = left.min(bandwidth / CHUNKS_PER_SECOND);
+        let bandwidth =
+            server.process().bandwidth_bytes_per_second().max(SNAPSHOT_CHUNKS_PER_SECOND);
+        let chunk = left.min(bandwidth / SNAPSHOT_CHUNKS_PER_SECOND);
         sleep(Duration::from_micros(chunk * 1_000_000 / bandwidth)).await;
         left -= chunk;
         send_chunk(&mut stream, &[]).await?;

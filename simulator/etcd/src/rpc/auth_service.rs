@@ -77,7 +77,7 @@ impl GrpcApi {
 
     /// Converts an auth error to the gRPC status that etcd's Maintenance service returns. In some etcd releases, that
     /// service reports auth errors with the code `Unknown`.
-    pub(super) fn map_maintenance_auth_error(
+    pub(super) fn auth_error_to_maintenance_status(
         &self,
         auth_result: Result<(), Failure>,
     ) -> Result<(), Status> {
@@ -112,7 +112,7 @@ impl GrpcApi {
         B: Message + Default + 'static,
     {
         let change = |request: Request<A>| async move {
-            let credentials = self.begin_call(method, &request)?;
+            let credentials = self.admit_voter_call(method, &request)?;
             let op = Some(op(request.into_inner()));
             self.replicate_as_caller(&credentials, Op::Auth(AuthChange { op })).await?;
             Ok(Response::new(respond(self.header_with_revision())))
@@ -127,7 +127,7 @@ impl GrpcApi {
         request: &Request<T>,
         read: impl FnOnce(&AuthStore, &AuthInfo) -> AuthResult<U>,
     ) -> Result<(Option<PbResponseHeader>, U), Status> {
-        let credentials = self.begin_call(method, request)?;
+        let credentials = self.admit_voter_call(method, request)?;
         self.server.wait_for_read_index().await?;
         let caller = self.identify_caller(&credentials)?;
         let found = self.with_auth_state(|auth| read(auth, &caller))?;
@@ -287,7 +287,7 @@ impl GrpcApi {
         &self,
         request: Request<PbAuthenticateRequest>,
     ) -> RpcResult<PbAuthenticateResponse> {
-        self.begin_call("Authenticate", &request)?;
+        self.admit_voter_call("Authenticate", &request)?;
         let PbAuthenticateRequest { name: user, password } = request.into_inner();
         self.server.wait_for_read_index().await?;
         self.with_auth_state(|auth| auth.check_password(&user, &password))?;

@@ -24,7 +24,7 @@ impl PbKvService for GrpcApi {
     async fn range(&self, request: Request<PbRangeRequest>) -> RpcResult<PbRangeResponse> {
         use AllowedMemberRoles::{All, Voters};
         let served_by = if request.get_ref().serializable { All } else { Voters };
-        let credentials = self.begin_call_with_learner_check("Range", served_by, &request)?;
+        let credentials = self.admit_call_for_roles("Range", served_by, &request)?;
         let request = request.into_inner();
         validate_range_request(&request)?;
         if request.serializable {
@@ -48,12 +48,12 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbRangeRequest>,
     ) -> RpcResult<Self::RangeStreamStream> {
-        self.begin_call("RangeStream", &request)?;
+        self.admit_voter_call("RangeStream", &request)?;
         Err(Failure::NotModelled("RangeStream").into())
     }
 
     async fn put(&self, request: Request<PbPutRequest>) -> RpcResult<PbPutResponse> {
-        let credentials = self.begin_call("Put", &request)?;
+        let credentials = self.admit_voter_call("Put", &request)?;
         let request = request.into_inner();
         check_put(&request)?;
         self.server.check_request_size(&request)?;
@@ -65,7 +65,7 @@ impl PbKvService for GrpcApi {
     }
 
     async fn delete_range(&self, request: Request<PbDeleteRequest>) -> RpcResult<PbDeleteResponse> {
-        let credentials = self.begin_call("DeleteRange", &request)?;
+        let credentials = self.admit_voter_call("DeleteRange", &request)?;
         let request = request.into_inner();
         if request.key.is_empty() {
             return Err(Failure::EmptyKey.into());
@@ -79,7 +79,7 @@ impl PbKvService for GrpcApi {
     }
 
     async fn txn(&self, request: Request<PbTxnRequest>) -> RpcResult<PbTxnResponse> {
-        let credentials = self.begin_call("Txn", &request)?;
+        let credentials = self.admit_voter_call("Txn", &request)?;
         let request = request.into_inner();
         let max_ops = self.server.with_member(|member| member.config().max_txn_ops);
         check_txn(&request, max_ops)?;
@@ -108,7 +108,7 @@ impl PbKvService for GrpcApi {
         &self,
         request: Request<PbCompactionRequest>,
     ) -> RpcResult<PbCompactionResponse> {
-        let credentials = self.begin_call("Compact", &request)?;
+        let credentials = self.admit_voter_call("Compact", &request)?;
         if self.server.with_member(|member| member.quirks().asks_who_looks) {
             self.require_root(&credentials)?;
         }

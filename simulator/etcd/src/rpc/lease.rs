@@ -21,7 +21,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseGrantRequest>,
     ) -> RpcResult<PbLeaseGrantResponse> {
-        self.begin_call("LeaseGrant", &request)?;
+        self.admit_voter_call("LeaseGrant", &request)?;
         let mut request = request.into_inner();
         if request.ttl > MAX_TTL_SECONDS {
             return Err(Failure::LeaseTtlTooLarge.into());
@@ -45,7 +45,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseRevokeRequest>,
     ) -> RpcResult<PbLeaseRevokeResponse> {
-        let credentials = self.begin_call("LeaseRevoke", &request)?;
+        let credentials = self.admit_voter_call("LeaseRevoke", &request)?;
         let op = Op::LeaseRevoke(request.into_inner());
         let Applied::LeaseRevoke(mut response) = self.replicate_as_caller(&credentials, op).await?
         else {
@@ -61,7 +61,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<Streaming<PbLeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
-        let credentials = self.begin_call("LeaseKeepAlive", &request)?;
+        let credentials = self.admit_voter_call("LeaseKeepAlive", &request)?;
         let api = self.clone();
         let responses = request.into_inner().then(move |message| {
             let (api, credentials) = (api.clone(), credentials.clone());
@@ -74,7 +74,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseTimeToLiveRequest>,
     ) -> RpcResult<PbLeaseTimeToLiveResponse> {
-        let credentials = self.begin_call("LeaseTimeToLive", &request)?;
+        let credentials = self.admit_voter_call("LeaseTimeToLive", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let PbLeaseTimeToLiveRequest { id, keys } = request.into_inner();
         self.server.with_member(|member| member.state().authorize_lease_read(&caller, id))?;
@@ -94,7 +94,7 @@ impl PbLeaseService for GrpcApi {
         &self,
         request: Request<PbLeaseLeasesRequest>,
     ) -> RpcResult<PbLeaseLeasesResponse> {
-        let credentials = self.begin_call("LeaseLeases", &request)?;
+        let credentials = self.admit_voter_call("LeaseLeases", &request)?;
         let caller = self.identify_caller(&credentials)?;
         let leases = self.server.with_member(|member| {
             let (state, checks_auth) = (member.state(), member.quirks().asks_who_looks);

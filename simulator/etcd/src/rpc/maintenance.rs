@@ -34,18 +34,17 @@ const SNAPSHOT_CHUNK_BYTES: usize = 32 * 1024;
 #[tonic::async_trait]
 impl PbMaintenanceService for GrpcApi {
     async fn status(&self, request: Request<PbStatusRequest>) -> RpcResult<PbStatusResponse> {
-        let credentials =
-            self.begin_call_with_learner_check("Status", AllowedMemberRoles::All, &request)?;
-        self.map_maintenance_auth_error(self.require_authenticated(&credentials))?;
+        let credentials = self.admit_call_for_roles("Status", AllowedMemberRoles::All, &request)?;
+        self.auth_error_to_maintenance_status(self.require_authenticated(&credentials))?;
         Ok(Response::new(self.server.with_member(status_response)))
     }
 
     async fn alarm(&self, request: Request<PbAlarmRequest>) -> RpcResult<PbAlarmResponse> {
-        let credentials = self.begin_call("Alarm", &request)?;
+        let credentials = self.admit_voter_call("Alarm", &request)?;
         if request.get_ref().action == 0 {
-            self.map_maintenance_auth_error(self.require_authenticated(&credentials))?;
+            self.auth_error_to_maintenance_status(self.require_authenticated(&credentials))?;
         } else if self.server.with_member(|member| member.quirks().asks_who_looks) {
-            self.map_maintenance_auth_error(self.require_root(&credentials))?;
+            self.auth_error_to_maintenance_status(self.require_root(&credentials))?;
         }
         let op = Op::Alarm(request.into_inner());
         let Applied::Alarm(mut response) = self.server.replicate(op).await? else {
@@ -59,13 +58,13 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDefragmentRequest>,
     ) -> RpcResult<PbDefragmentResponse> {
-        self.begin_root_only_call("Defragment", &request)?;
+        self.authorize_root_call("Defragment", &request)?;
         self.server.defragment().await;
         Ok(Response::new(PbDefragmentResponse::default()))
     }
 
     async fn hash(&self, request: Request<PbHashRequest>) -> RpcResult<PbHashResponse> {
-        self.begin_root_only_call("Hash", &request)?;
+        self.authorize_root_call("Hash", &request)?;
         let header = self.header_with_revision();
         let store_hash = |member: &Member| {
             let store = &member.state().store;
@@ -75,7 +74,7 @@ impl PbMaintenanceService for GrpcApi {
     }
 
     async fn hash_kv(&self, request: Request<PbHashKvRequest>) -> RpcResult<PbHashKvResponse> {
-        self.begin_root_only_call("HashKV", &request)?;
+        self.authorize_root_call("HashKV", &request)?;
         let requested = request.into_inner().revision;
         self.server.wait_for_defrag().await;
         let header = self.header_with_revision();
@@ -105,8 +104,8 @@ impl PbMaintenanceService for GrpcApi {
         request: Request<PbSnapshotRequest>,
     ) -> RpcResult<Self::SnapshotStream> {
         let credentials =
-            self.begin_call_with_learner_check("Snapshot", AllowedMemberRoles::All, &request)?;
-        self.map_maintenance_auth_error(self.require_root(&credentials))?;
+            self.admit_call_for_roles("Snapshot", AllowedMemberRoles::All, &request)?;
+        self.auth_error_to_maintenance_status(self.require_root(&credentials))?;
         self.server.wait_for_defrag().await;
         let (mut state, version) = self.server.with_member(|member| {
             let version = member.quirks().tells_storage.then(|| member.version());
@@ -133,7 +132,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbMoveLeaderRequest>,
     ) -> RpcResult<PbMoveLeaderResponse> {
-        self.begin_root_only_call("MoveLeader", &request)?;
+        self.authorize_root_call("MoveLeader", &request)?;
         if !self.server.with_member(Member::is_leader) {
             return Err(Failure::NotLeader.into());
         }
@@ -145,7 +144,7 @@ impl PbMaintenanceService for GrpcApi {
         &self,
         request: Request<PbDowngradeRequest>,
     ) -> RpcResult<PbDowngradeResponse> {
-        self.begin_root_only_call("Downgrade", &request)?;
+        self.authorize_root_call("Downgrade", &request)?;
         let request = request.into_inner();
         self.server.wait_for_read_index().await?;
         let (cluster, enabled, is_supported) = self.server.with_member(|member| {
@@ -181,14 +180,14 @@ impl PbMaintenanceService for GrpcApi {
 }
 
 impl GrpcApi {
-    /// Starts a Maintenance call that needs the root role. Like [`Self::begin_call`], but also checks for that role.
-    fn begin_root_only_call<T>(
+    /// Checks a Maintenance call as [`Self::admit_voter_call`] does, and also requires the root role.
+    fn authorize_root_call<T>(
         &self,
         method: &'static str,
         request: &Request<T>,
     ) -> Result<(), Status> {
-        let credentials = self.begin_call(method, request)?;
-        self.map_maintenance_auth_error(self.require_root(&credentials))
+        let credentials = self.admit_voter_call(method, request)?;
+        self.auth_error_to_maintenance_status(self.require_root(&credentials))
     }
 }
 

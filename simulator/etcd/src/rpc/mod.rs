@@ -83,18 +83,18 @@ impl GrpcApi {
 
     /// Records a gRPC call in the call counts, and returns the caller's credentials. Fails if this member is a learner,
     /// or if the client set `require-leader` and there is no leader.
-    fn begin_call<T>(
+    fn admit_voter_call<T>(
         &self,
         method: &'static str,
         request: &tonic::Request<T>,
     ) -> Result<Credentials, Failure> {
-        self.begin_call_with_learner_check(method, AllowedMemberRoles::Voters, request)
+        self.admit_call_for_roles(method, AllowedMemberRoles::Voters, request)
     }
 
     /// Runs the first steps of a gRPC call: records the call in the call counts, and returns the caller's credentials.
     /// Fails if this member is a learner and `served_by` allows only voters.
     /// Also fails if the client set `require-leader` and this member knows no leader.
-    fn begin_call_with_learner_check<T>(
+    fn admit_call_for_roles<T>(
         &self,
         method: &'static str,
         served_by: AllowedMemberRoles,

@@ -24,7 +24,7 @@ const FILTER_NO_DELETE: i32 = 1;
 /// Interval between progress notifications to idle watchers that request them (`--watch-progress-notify-interval`).
 const PROGRESS_NOTIFY_INTERVAL: Duration = Duration::from_secs(600);
 /// Number of election timeouts without a leader after which `require-leader` streams are closed.
-const MAX_LEADERLESS_CHECKS: u32 = 3;
+const MAX_ELECTION_TIMEOUTS_WITHOUT_LEADER: u32 = 3;
 
 #[tonic::async_trait]
 impl PbWatchService for GrpcApi {
@@ -34,7 +34,7 @@ impl PbWatchService for GrpcApi {
         &self,
         request: Request<Streaming<PbWatchRequest>>,
     ) -> RpcResult<Self::WatchStream> {
-        let credentials = self.begin_call("Watch", &request)?;
+        let credentials = self.admit_voter_call("Watch", &request)?;
         let wants_leader = requires_leader(&request);
         let (responses, receiver) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
         let session = WatchSession {
@@ -62,8 +62,8 @@ struct WatchSession {
     watchers: BTreeMap<i64, Watcher>,
     next_id: i64,
     wants_leader: bool,
-    /// How many periodic checks in a row have found that this member has no leader. At [`MAX_LEADERLESS_CHECKS`], the
-    /// stream is closed.
+    /// How many periodic checks in a row have found that this member has no leader. The stream is closed at
+    /// [`MAX_ELECTION_TIMEOUTS_WITHOUT_LEADER`].
     without_leader: u32,
 }
 
@@ -136,7 +136,8 @@ impl WatchSession {
                     progress: create.progress_notify.then_some(true),
                 };
                 self.watchers.insert(id, watcher);
-                self.send_response(PbWatchResponse { created: true, ..new_response(id) }).await?;
+                self.send_response(PbWatchResponse { created: true, ..empty_watch_response(id) })
+                    .await?;
                 self.send_events(id).await
             }
             Some(PbWatchRequestUnion::CancelRequest(cancel)) => {
@@ -144,11 +145,14 @@ impl WatchSession {
                 if self.watchers.remove(&watch_id).is_none() {
                     return Ok(());
                 }
-                self.send_response(PbWatchResponse { canceled: true, ..new_response(watch_id) })
-                    .await
+                self.send_response(PbWatchResponse {
+                    canceled: true,
+                    ..empty_watch_response(watch_id)
+                })
+                .await
             }
             Some(PbWatchRequestUnion::ProgressRequest(_)) => {
-                self.send_response(new_response(-1)).await
+                self.send_response(empty_watch_response(-1)).await
             }
             None => Ok(()),
         }
@@ -173,8 +177,12 @@ impl WatchSession {
     }
 
     async fn reject_watch_request(&self, cancel_reason: String) -> Result<(), StreamClosed> {
-        let response =
-            PbWatchResponse { created: true, canceled: true, cancel_reason, ..new_response(-1) };
+        let response = PbWatchResponse {
+            created: true,
+            canceled: true,
+            cancel_reason,
+            ..empty_watch_response(-1)
+        };
         self.send_response(response).await
     }
 
@@ -183,7 +191,7 @@ impl WatchSession {
     async fn close_if_leaderless(&mut self) -> Result<(), StreamClosed> {
         let has_leader = self.server().with_member(|member| member.leader() != 0);
         self.without_leader = if has_leader { 0 } else { self.without_leader + 1 };
-        if self.without_leader < MAX_LEADERLESS_CHECKS {
+        if self.without_leader < MAX_ELECTION_TIMEOUTS_WITHOUT_LEADER {
             return Ok(());
         }
         let _ = self.responses.send(Err(Failure::NoLeader.into())).await;
@@ -200,7 +208,7 @@ impl WatchSession {
             }
         }
         for watch_id in due {
-            self.send_response(new_response(watch_id)).await?;
+            self.send_response(empty_watch_response(watch_id)).await?;
         }
         Ok(())
     }
@@ -240,7 +248,7 @@ impl WatchSession {
             let response = PbWatchResponse {
                 canceled: true,
                 compact_revision: compacted,
-                ..new_response(watch_id)
+                ..empty_watch_response(watch_id)
             };
             return self.send_response(response).await;
         }
@@ -253,7 +261,7 @@ impl WatchSession {
         if let Some(is_idle) = &mut watcher.progress {
             *is_idle = false;
         }
-        self.send_response(PbWatchResponse { events, ..new_response(watch_id) }).await
+        self.send_response(PbWatchResponse { events, ..empty_watch_response(watch_id) }).await
     }
 
     async fn send_response(&self, mut response: PbWatchResponse) -> Result<(), StreamClosed> {
@@ -262,7 +270,7 @@ impl WatchSession {
     }
 }
 
-fn new_response(watch_id: i64) -> PbWatchResponse {
+fn empty_watch_response(watch_id: i64) -> PbWatchResponse {
     PbWatchResponse { watch_id, ..PbWatchResponse::default() }
 }
 

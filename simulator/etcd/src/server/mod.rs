@@ -193,7 +193,7 @@ impl Server {
     /// Wakes the member whenever a tick is due or a simulated fsync finishes. Runs until the process exits.
     async fn run_timer_loop(self: Arc<Self>) {
         loop {
-            let (next, now) = self.record_sleep_deadline();
+            let (next, now) = self.arm_timer();
             if next > now {
                 let sleeping = sleep_until(Instant::now() + (next - now));
                 tokio::select! {
@@ -203,7 +203,7 @@ impl Server {
                 }
                 continue;
             }
-            if self.take_completed_disk_sync(now) {
+            if self.poll_fsync_finished(now) {
                 self.with_member_mut(Member::on_sync_finished);
             } else {
                 self.with_member_mut(|_, _| ());
@@ -213,7 +213,7 @@ impl Server {
 
     /// Records the deadline that the timer task will sleep until, and returns `(deadline, current time)`.
     /// [`Self::set_timer`] wakes the task early if it sets an earlier deadline.
-    fn record_sleep_deadline(&self) -> (Duration, Duration) {
+    fn arm_timer(&self) -> (Duration, Duration) {
         let mut timer = self.timer.lock();
         let next = timer.next_deadline();
         timer.armed_for = Some(next);
@@ -221,7 +221,7 @@ impl Server {
     }
 
     /// Returns whether the simulated fsync has finished by `now`. Each fsync is reported only once.
-    fn take_completed_disk_sync(&self, now: Duration) -> bool {
+    fn poll_fsync_finished(&self, now: Duration) -> bool {
         self.timer.lock().sync_at.take_if(|at| *at <= now).is_some()
     }
 
@@ -256,7 +256,7 @@ impl Server {
                 self.process.log(LogLevel::Warn, advice, &[]);
                 self.process.trace(error);
                 if !self.serves.load(Ordering::Relaxed)
-                    && self.with_member(|member| member.simulate_goroutine_race(0))
+                    && self.with_member(|member| member.random_race_outcome(0))
                 {
                     // etcd's `select` picks at random between two ready events: the server has stopped, or a listener
                     // has given up waiting for it to become ready.

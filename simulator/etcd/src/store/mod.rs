@@ -85,7 +85,7 @@ impl Store {
         self.is_damaged = true;
     }
 
-    pub(super) fn clear_synthetic_bytes(&mut self) {
+    pub(super) fn remove_padding(&mut self) {
         self.bytes -= self.synthetic;
         self.synthetic = 0;
     }
@@ -104,12 +104,12 @@ impl Store {
     }
 
     /// Returns how many fake bytes were added to the reported size to simulate a large database.
-    pub(super) fn synthetic_bytes(&self) -> i64 {
+    pub(super) fn padding_bytes(&self) -> i64 {
         self.synthetic
     }
 
     /// Simulates a large database: raises the reported size to at least `bytes` without storing any data.
-    pub(super) fn inflate_size_to(&mut self, bytes: i64) {
+    pub(super) fn pad_to_size(&mut self, bytes: i64) {
         let missing = (bytes - self.bytes).max(0);
         self.synthetic += missing;
         self.bytes += missing;
@@ -163,7 +163,7 @@ impl Store {
 
     pub(super) fn keys_with_lease(&self, lease: i64) -> Vec<Vec<u8>> {
         let histories = self.index.values();
-        let live = histories.filter_map(|it| self.live_key_value_at_revision(it, self.revision));
+        let live = histories.filter_map(|it| self.visible_version_at(it, self.revision));
         live.filter(|kv| kv.lease == lease).map(|kv| kv.key.clone()).collect()
     }
 
@@ -194,10 +194,10 @@ impl Store {
     }
 
     fn get_at_revision(&self, key: &[u8], revision: i64) -> Option<&PbKeyValue> {
-        self.live_key_value_at_revision(self.index.get(key)?, revision)
+        self.visible_version_at(self.index.get(key)?, revision)
     }
 
-    fn live_key_value_at_revision(
+    fn visible_version_at(
         &self,
         history: &[HistoryPosition],
         revision: i64,

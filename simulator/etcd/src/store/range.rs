@@ -97,7 +97,7 @@ impl Store {
         }
         self.index
             .range((Bound::Included(span.from.clone()), span.to.clone()))
-            .filter_map(|(_, history)| self.live_key_value_at_revision(history, revision))
+            .filter_map(|(_, history)| self.visible_version_at(history, revision))
             .collect()
     }
 }

@@ -151,7 +151,7 @@ impl WriteTxn<'_> {
 
     pub(crate) fn txn(&mut self, request: &PbTxnRequest) -> Result<PbTxnResponse, Failure> {
         let mut path = TxnBranchChoices::new();
-        self.choose_and_check_branches(request, &mut path)?;
+        self.select_txn_branches(request, &mut path)?;
         self.execute(request, &mut path)
     }
 
@@ -159,7 +159,7 @@ impl WriteTxn<'_> {
     ///
     /// Appends each choice to `choices`. Fails if an operation in a chosen branch would fail (`compareToPath` and
     /// `checkTxn` in etcd's `txn.go`).
-    fn choose_and_check_branches(
+    fn select_txn_branches(
         &self,
         request: &PbTxnRequest,
         choices: &mut TxnBranchChoices,
@@ -174,7 +174,7 @@ impl WriteTxn<'_> {
                     let current = self.store.get_at_revision(&put.key, self.now.revision);
                     current.ok_or(Failure::KeyNotFound)?;
                 }
-                Some(Op::RequestTxn(txn)) => self.choose_and_check_branches(txn, choices)?,
+                Some(Op::RequestTxn(txn)) => self.select_txn_branches(txn, choices)?,
                 _ => {}
             }
         }

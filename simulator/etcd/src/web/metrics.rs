@@ -30,7 +30,7 @@ pub(super) fn render_metrics(server: &Arc<Server>) -> String {
 
 fn gauge_values(member: &Member) -> [(&'static str, i64); 9] {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    let (committed, applied) = member.committed_and_applied_metrics();
+    let (committed, applied) = member.proposal_metrics();
     let store = &member.state().store;
     [
         ("etcd_debugging_mvcc_current_revision", store.revision()),

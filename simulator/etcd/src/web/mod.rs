@@ -23,7 +23,7 @@ use pages::ListenPortKind::{self, Clients, Metrics};
 use simulator_net::{Listener, Stream};
 use sniff::{Protocol, detect_protocol};
 
-pub(super) use pages::peek_http_status;
+pub(super) use pages::predict_metrics_port_status;
 
 pub(super) async fn serve_metrics(server: Arc<Server>, mut listener: Box<dyn Listener>) {
     while let Ok((stream, _)) = listener.accept().await {

@@ -74,7 +74,7 @@ async fn route_request<B>(
 /// Returns the HTTP status that a GET of `path` on the metrics port would get now, without using the network.
 ///
 /// Returns `None` if the request might block, for example on a linearizable read.
-pub(crate) fn peek_http_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
+pub(crate) fn predict_metrics_port_status(server: &Arc<Server>, path: &str) -> Option<StatusCode> {
     if !server.can_serve_linearizable_read_now() {
         return None;
     }
@@ -93,7 +93,7 @@ enum HealthCheckReadMode {
 }
 
 impl HealthCheckReadMode {
-    async fn run_read_unless_skipped(self, server: &Arc<Server>) -> Result<(), Failure> {
+    async fn check_linearizable_read(self, server: &Arc<Server>) -> Result<(), Failure> {
         match self {
             Self::ReadIndex => server.wait_for_read_index().await,
             Self::Skipped => Ok(()),
@@ -153,7 +153,7 @@ async fn unhealthy_reason(
     if server.with_member(Member::leader) == 0 {
         return Some("RAFT NO LEADER".to_owned());
     }
-    let failed = read_mode.run_read_unless_skipped(server).await.err();
+    let failed = read_mode.check_linearizable_read(server).await.err();
     failed.map(|failure| format!("RANGE ERROR:{failure}"))
 }
 
@@ -170,7 +170,7 @@ async fn handle_readyz(
         vec![("data_corruption", check_no_corrupt_alarm(server)), ("serializable_read", Ok(()))];
     if !query.has_param_with_value("exclude", "linearizable_read") {
         let result =
-            read_mode.run_read_unless_skipped(server).await.map_err(|failure| failure.to_string());
+            read_mode.check_linearizable_read(server).await.map_err(|failure| failure.to_string());
         checks.push(("linearizable_read", result));
     }
     if server.with_member(|member| member.quirks().learners_are_unready) {

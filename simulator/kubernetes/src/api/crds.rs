@@ -43,7 +43,7 @@ impl ApiServer {
     /// Returns the time until which a request to create a custom resource is delayed because its CRD is new.
     ///
     /// Returns `None` if there is no delay. See [`NEW_CRD_CREATE_DELAY`].
-    pub(super) fn earliest_create_time_for_new_crd(
+    pub(super) fn create_delayed_until(
         &self,
         request_time: Timestamp,
         resource: &Resource,

@@ -22,7 +22,7 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
     let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
     let fraction: i128 = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     let amount = whole.checked_mul(1_000_000_000)?.checked_add(fraction)?;
-    let (multiplier, divisor) = suffix_multiplier_and_divisor(suffix)?;
+    let (multiplier, divisor) = unit_suffix_as_fraction(suffix)?;
     Some(sign * (amount.checked_mul(multiplier)? / divisor))
 }
 
@@ -149,7 +149,7 @@ fn divide_while_divisible(mut number: i128, factor: i128, max_times: usize) -> (
     (number, times)
 }
 
-fn suffix_multiplier_and_divisor(suffix: &str) -> Option<(i128, i128)> {
+fn unit_suffix_as_fraction(suffix: &str) -> Option<(i128, i128)> {
     if let Some(power) = BINARY_SUFFIXES.iter().position(|known| *known == suffix) {
         return Some((1 << (10 * (power + 1)), 1));
     }

@@ -106,8 +106,7 @@ impl Operator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started
-            .map_err(|error| failed_to_run_error("the operator after a fault stopped it", &error))
+        started.map_err(|error| host_command_error("the operator after a fault stopped it", &error))
     }
 
     /// Suspends or resumes the operator. Fails unless the operator runs as a child process (`--operator PATH`).
@@ -123,7 +122,7 @@ impl Operator {
         } else {
             "`kill -CONT` to resume the operator"
         };
-        signalled.map_err(|error| failed_to_run_error(command, &error))
+        signalled.map_err(|error| host_command_error(command, &error))
     }
 
     /// Whether the operator runs in this process, where its requests can be intercepted.
@@ -161,7 +160,7 @@ impl Operator {
     }
 }
 
-fn failed_to_run_error(command: &str, error: &std::io::Error) -> WorldOperationError {
+fn host_command_error(command: &str, error: &std::io::Error) -> WorldOperationError {
     WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 

@@ -101,7 +101,7 @@ pub(crate) fn pod_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     let mut violations = Vec::new();
     for limit in range["spec"]["limits"].as_array().into_iter().flatten() {
         let mut check = |requests: &ResourceAmounts, limits: &ResourceAmounts| {
-            LimitRangeItemCheck { limit, requests, limits }.collect_violations(&mut violations);
+            LimitRangeChecker { limit, requests, limits }.collect_violations(&mut violations);
         };
         match limit["type"].as_str() {
             Some("Container") => {
@@ -126,28 +126,29 @@ pub(crate) fn pvc_limit_range_violations(range: &Value, spec: &Value) -> Vec<Str
     let mut violations = Vec::new();
     for limit in limit_range_items_of_type(range, "PersistentVolumeClaim") {
         // A PVC has no limits, so both bounds apply to its requests.
-        LimitRangeItemCheck { limit, requests: &requests, limits: &requests }
+        LimitRangeChecker { limit, requests: &requests, limits: &requests }
             .collect_violations(&mut violations);
     }
     violations
 }
 
 /// The inputs for checking a set of resource requests and limits against one entry of a LimitRange.
-struct LimitRangeItemCheck<'a> {
+struct LimitRangeChecker<'a> {
     limit: &'a Value,
     requests: &'a ResourceAmounts,
     limits: &'a ResourceAmounts,
 }
 
-impl LimitRangeItemCheck<'_> {
+impl LimitRangeChecker<'_> {
     fn collect_violations(&self, violations: &mut Vec<String>) {
         for (name, least) in parse_resource_list(&self.limit["min"]) {
             let too_little = |amount: &ParsedQuantity| *amount < least;
-            violations.extend(self.bound_violation("minimum", &name, least, too_little, "request"));
+            violations
+                .extend(self.check_min_or_max("minimum", &name, least, too_little, "request"));
         }
         for (name, most) in parse_resource_list(&self.limit["max"]) {
             let too_much = |amount: &ParsedQuantity| *amount > most;
-            violations.extend(self.bound_violation("maximum", &name, most, too_much, "limit"));
+            violations.extend(self.check_min_or_max("maximum", &name, most, too_much, "limit"));
         }
         if self.limit["maxLimitRequestRatio"].is_object() {
             violations.push(
@@ -161,7 +162,7 @@ impl LimitRangeItemCheck<'_> {
     /// - `bound_name` is `"minimum"` or `"maximum"`, and `bound_value` is the value of that bound.
     /// - `violates_bound` returns `true` for an amount that violates the bound.
     /// - `required_field` is `"request"` or `"limit"`. Leaving that value unset is also a violation.
-    fn bound_violation(
+    fn check_min_or_max(
         &self,
         bound_name: &str,
         resource_name: &str,

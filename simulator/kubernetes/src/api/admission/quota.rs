@@ -20,7 +20,7 @@ use crate::{
 
 /// The ResourceQuota keys that make a request or limit mandatory. For example, with a quota on `limits.cpu`, every
 /// container must set a CPU limit.
-const REQUIRED_CONTAINER_RESOURCES: [&str; 6] =
+const COMPUTE_QUOTA_KEYS: [&str; 6] =
     ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
 
 impl ApiServer {
@@ -66,7 +66,7 @@ impl ApiServer {
 fn check_required_resources(quota: &Value, spec: &Value) -> Result<(), String> {
     let limited = parse_resource_list(&quota["status"]["hard"]);
     let mut missing: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let limits = REQUIRED_CONTAINER_RESOURCES.into_iter();
+    let limits = COMPUTE_QUOTA_KEYS.into_iter();
     for name in limits.filter(|name| limited.contains_key(*name)) {
         let (part, resource) = name.split_once('.').unwrap_or(("requests", name));
         for container in usage::all_containers(spec) {

@@ -21,7 +21,7 @@ pub(super) const CONDITION_DELETION_PENDING: [&str; 3] = [
 ];
 pub(super) const CONDITION_DELETION_IN_PROGRESS: [&str; 3] =
     ["True", "InstanceDeletionInProgress", "CustomResource deletion is in progress"];
-pub(super) const CONDITION_DELETION_UNCONFIRMED: [&str; 3] = [
+pub(super) const CONDITION_DELETION_TIMED_OUT: [&str; 3] = [
     "True",
     "InstanceDeletionCheck",
     "could not confirm zero CustomResources remaining: context deadline exceeded",

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::{
     conditions::{
         self, CONDITION_DELETION_COMPLETED, CONDITION_DELETION_IN_PROGRESS,
-        CONDITION_DELETION_UNCONFIRMED, CONDITION_NEVER_ESTABLISHED,
+        CONDITION_DELETION_TIMED_OUT, CONDITION_NEVER_ESTABLISHED,
     },
     queue::QueuedCrd,
 };
@@ -34,7 +34,7 @@ const CRD_CLEANUP_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const CRD_CLEANUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How far [`ApiServer::install_crd`] backdates a CRD, so that its custom resources can be created immediately. The API
 /// server would delay their creation if the CRD were new.
-const CRD_BACKDATE_DURATION: SignedDuration = SignedDuration::from_secs(10);
+const PREINSTALLED_CRD_AGE: SignedDuration = SignedDuration::from_secs(10);
 
 impl ApiServer {
     /// Creates a CRD and establishes it, so that its kind is served immediately.
@@ -42,7 +42,7 @@ impl ApiServer {
     /// # Errors
     /// Fails if the CRD already exists or is invalid.
     pub fn install_crd(&mut self, now: Timestamp, definition: Value) -> Result<(), ApiError> {
-        self.create(now - CRD_BACKDATE_DURATION, "kubectl", &DEFINITIONS, definition)?;
+        self.create(now - PREINSTALLED_CRD_AGE, "kubectl", &DEFINITIONS, definition)?;
         self.reconcile_due_crds(now);
         Ok(())
     }
@@ -119,7 +119,7 @@ impl ApiServer {
         } else if writer.now < until {
             self.crd_queue.requeue_cleanup(name, writer.now + CRD_CLEANUP_POLL_INTERVAL, until);
         } else {
-            set_terminating(&mut crd, CONDITION_DELETION_UNCONFIRMED);
+            set_terminating(&mut crd, CONDITION_DELETION_TIMED_OUT);
             self.write_crd_status(writer, crd);
         }
     }

@@ -173,7 +173,7 @@ fn table_cells(now: Timestamp, claim: &Value) -> Vec<Value> {
     let (capacity, access) = if bound.is_empty() {
         (String::new(), String::new())
     } else {
-        let capacity = volume::format_size_cell(&status["capacity"]["storage"]);
+        let capacity = volume::storage_size_table_cell(&status["capacity"]["storage"]);
         (capacity, volume::format_access_modes(&status["accessModes"]))
     };
     vec![

@@ -36,7 +36,7 @@ pub static DEPLOYMENTS: Resource = Resource::from_built_in_kind(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::WORKLOAD_KIND_DEFAULTS
+    ..workload::BASE_WORKLOAD_KIND
 });
 
 fn set_defaults(deployment: &mut Value) {
@@ -122,7 +122,7 @@ fn table_cells(now: Timestamp, deployment: &Value) -> Vec<Value> {
         workload::replica_count_table_cell(&status["availableReplicas"]),
         age::age_cell(now, deployment),
     ];
-    cells.extend(workload::container_and_image_cells(deployment));
+    cells.extend(workload::container_and_image_table_cells(deployment));
     cells.push(format_labels(&deployment["spec"]["selector"]["matchLabels"]).into());
     cells
 }

@@ -4,8 +4,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, ensure_object, non_empty_str_or, objects_in_list_field_mut,
-    set_if_empty,
+    Kind, age, array_items, array_objects_mut, ensure_object, non_empty_str_or, set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
@@ -15,7 +14,7 @@ pub static ENDPOINT_SLICES: Resource = Resource::from_built_in_kind(&Kind {
     names: ["endpointslices", "endpointslice", "EndpointSlice"],
     generation: true,
     default: |slice| {
-        for port in objects_in_list_field_mut(ensure_object(slice), "ports") {
+        for port in array_objects_mut(ensure_object(slice), "ports") {
             set_if_empty(port, "protocol", "TCP");
             port.entry("name").or_insert_with(|| "".into());
         }

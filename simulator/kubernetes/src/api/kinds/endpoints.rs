@@ -5,8 +5,8 @@ use std::borrow::Cow::Borrowed;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, endpoint_slice, ensure_object, non_empty_str_or,
-    objects_in_list_field_mut, set_if_empty,
+    Kind, age, array_items, array_objects_mut, endpoint_slice, ensure_object, non_empty_str_or,
+    set_if_empty,
 };
 use crate::{api::Resource, object::Meta};
 
@@ -29,8 +29,8 @@ pub static ENDPOINTS: Resource = Resource::from_built_in_kind(&Kind {
 });
 
 fn set_defaults(endpoints: &mut Value) {
-    for subset in objects_in_list_field_mut(ensure_object(endpoints), "subsets") {
-        for port in objects_in_list_field_mut(subset, "ports") {
+    for subset in array_objects_mut(ensure_object(endpoints), "subsets") {
+        for port in array_objects_mut(subset, "ports") {
             set_if_empty(port, "protocol", "TCP");
         }
     }

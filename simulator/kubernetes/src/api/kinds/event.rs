@@ -35,7 +35,7 @@ pub static EVENTS: Resource = Resource::from_built_in_kind(&Kind {
         "source",
         "type",
     ],
-    ..EVENT_KIND_DEFAULTS
+    ..BASE_EVENT_KIND
 });
 
 /// The events.k8s.io/v1 Event resource. It shares its storage with [`EVENTS`].
@@ -65,10 +65,10 @@ pub static EVENTS_V1: Resource = Resource::from_built_in_kind(&Kind {
         "reportingController",
         "type",
     ],
-    ..EVENT_KIND_DEFAULTS
+    ..BASE_EVENT_KIND
 });
 
-const EVENT_KIND_DEFAULTS: Kind = Kind {
+const BASE_EVENT_KIND: Kind = Kind {
     id: "events",
     names: ["events", "event", "Event"],
     short_names: &[Borrowed("ev")],

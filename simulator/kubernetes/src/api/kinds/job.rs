@@ -38,7 +38,7 @@ pub static JOBS: Resource = Resource::from_built_in_kind(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::WORKLOAD_KIND_DEFAULTS
+    ..workload::BASE_WORKLOAD_KIND
 });
 
 const CONTROLLER_UID_LABEL: &str = "batch.kubernetes.io/controller-uid";
@@ -211,7 +211,7 @@ fn table_cells(now: Timestamp, job: &Value) -> Vec<Value> {
         duration.unwrap_or_default().into(),
         age::age_cell(now, job),
     ];
-    cells.extend(workload::container_and_image_cells(job));
+    cells.extend(workload::container_and_image_table_cells(job));
     cells.push(format_labels(&spec["selector"]["matchLabels"]).into());
     cells
 }

@@ -166,7 +166,7 @@ fn set_if_empty(fields: &mut JsonFields, name: &str, value: impl Into<Value>) {
     }
 }
 
-fn objects_in_list_field_mut<'a>(
+fn array_objects_mut<'a>(
     fields: &'a mut JsonFields,
     name: &str,
 ) -> impl Iterator<Item = &'a mut JsonFields> {

@@ -34,7 +34,7 @@ pub static REPLICA_SETS: Resource = Resource::from_built_in_kind(&Kind {
         ("Selector", 1),
     ],
     cells: table_cells,
-    ..workload::WORKLOAD_KIND_DEFAULTS
+    ..workload::BASE_WORKLOAD_KIND
 });
 
 fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {
@@ -45,7 +45,7 @@ fn table_cells(now: Timestamp, set: &Value) -> Vec<Value> {
         workload::replica_count_table_cell(&set["status"]["readyReplicas"]),
         age::age_cell(now, set),
     ];
-    cells.extend(workload::container_and_image_cells(set));
+    cells.extend(workload::container_and_image_table_cells(set));
     cells.push(format_labels(&set["spec"]["selector"]["matchLabels"]).into());
     cells
 }

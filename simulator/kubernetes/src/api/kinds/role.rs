@@ -12,17 +12,17 @@ use crate::{
 pub static ROLES: Resource = Resource::from_built_in_kind(&Kind {
     id: "roles.rbac.authorization.k8s.io",
     names: ["roles", "role", "Role"],
-    ..ROLE_KIND_DEFAULTS
+    ..BASE_ROLE_KIND
 });
 
 pub static CLUSTER_ROLES: Resource = Resource::from_built_in_kind(&Kind {
     id: "clusterroles.rbac.authorization.k8s.io",
     names: ["clusterroles", "clusterrole", "ClusterRole"],
     namespaced: false,
-    ..ROLE_KIND_DEFAULTS
+    ..BASE_ROLE_KIND
 });
 
-const ROLE_KIND_DEFAULTS: Kind = Kind {
+const BASE_ROLE_KIND: Kind = Kind {
     api: ("rbac.authorization.k8s.io", "v1"),
     created_by_update: true,
     check_name: names::check_name_is_path_segment,

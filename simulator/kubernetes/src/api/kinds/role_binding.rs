@@ -4,8 +4,8 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{
-    Kind, age, array_items, check_value_is_one_of, ensure_object, object_field_mut,
-    objects_in_list_field_mut, set_if_empty,
+    Kind, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object,
+    object_field_mut, set_if_empty,
 };
 use crate::{
     api::{Resource, StatusCause, names},
@@ -15,19 +15,19 @@ use crate::{
 pub static ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
     id: "rolebindings.rbac.authorization.k8s.io",
     names: ["rolebindings", "rolebinding", "RoleBinding"],
-    ..BINDING_KIND_DEFAULTS
+    ..BASE_ROLE_BINDING_KIND
 });
 
 pub static CLUSTER_ROLE_BINDINGS: Resource = Resource::from_built_in_kind(&Kind {
     id: "clusterrolebindings.rbac.authorization.k8s.io",
     names: ["clusterrolebindings", "clusterrolebinding", "ClusterRoleBinding"],
     namespaced: false,
-    ..BINDING_KIND_DEFAULTS
+    ..BASE_ROLE_BINDING_KIND
 });
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
-const BINDING_KIND_DEFAULTS: Kind = Kind {
+const BASE_ROLE_BINDING_KIND: Kind = Kind {
     api: (RBAC_GROUP, "v1"),
     created_by_update: true,
     check_name: names::check_name_is_path_segment,
@@ -51,7 +51,7 @@ fn set_defaults(binding: &mut Value) {
     if let Some(role) = object_field_mut(binding, "roleRef") {
         set_if_empty(role, "apiGroup", RBAC_GROUP);
     }
-    for subject in objects_in_list_field_mut(binding, "subjects") {
+    for subject in array_objects_mut(binding, "subjects") {
         if subject.get("kind").is_some_and(|kind| kind != "ServiceAccount") {
             set_if_empty(subject, "apiGroup", RBAC_GROUP);
         }

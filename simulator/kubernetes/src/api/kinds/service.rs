@@ -9,8 +9,8 @@ use rand::{Rng, rngs::SmallRng};
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, check_value_is_one_of, ensure_object, format_labels,
-    join_with_commas_or, non_empty_str_or, objects_in_list_field_mut, set_if_empty,
+    Kind, age, array_items, array_objects_mut, check_value_is_one_of, ensure_object, format_labels,
+    join_with_commas_or, non_empty_str_or, set_if_empty,
 };
 use crate::{
     api::{
@@ -69,7 +69,7 @@ fn set_defaults(service: &mut Value) {
     if spec["type"] == "LoadBalancer" {
         set_if_empty(spec, "allocateLoadBalancerNodePorts", true);
     }
-    for port in objects_in_list_field_mut(spec, "ports") {
+    for port in array_objects_mut(spec, "ports") {
         set_if_empty(port, "protocol", "TCP");
         let number = port.get("port").cloned().unwrap_or_default();
         let unset = port.get("targetPort").is_none_or(|target| *target == 0 || *target == "");
@@ -95,7 +95,7 @@ fn keep_allocated_addresses(service: &mut Value, live: &Value) {
     if !has_node_ports {
         return;
     }
-    for port in objects_in_list_field_mut(spec, "ports") {
+    for port in array_objects_mut(spec, "ports") {
         let same = |old: &&Value| old.get("port") == port.get("port");
         let before =
             array_items(&live["spec"]["ports"]).find(same).and_then(|old| old.get("nodePort"));
@@ -124,7 +124,7 @@ fn drop_type_dependent_fields(spec: &mut Value, live: &Value) {
             spec.remove(field);
         }
     }
-    for port in objects_in_list_field_mut(spec, "ports").filter(|_| loses_node_ports) {
+    for port in array_objects_mut(spec, "ports").filter(|_| loses_node_ports) {
         if array_items(&live["ports"]).any(|old| old.get("nodePort") == port.get("nodePort")) {
             port.remove("nodePort");
         }
@@ -168,7 +168,7 @@ fn allocate_addresses(api: &mut ApiServer, service: &mut Value) -> Vec<StatusCau
     if ["NodePort", "LoadBalancer"].iter().any(|kind| spec["type"] == *kind) {
         let ports = others().flat_map(|other| array_items(&other["spec"]["ports"]));
         let mut taken: BTreeSet<i64> = ports.filter_map(|port| port["nodePort"].as_i64()).collect();
-        for port in objects_in_list_field_mut(spec, "ports") {
+        for port in array_objects_mut(spec, "ports") {
             if port.get("nodePort").is_none_or(|number| *number == 0) {
                 let number = pick_free_node_port(&mut api.rng, &taken);
                 taken.insert(number);

@@ -5,8 +5,8 @@ use std::borrow::Cow::Borrowed;
 use serde_json::{Value, json};
 
 use super::{
-    Kind, age, array_items, check_not_negative, ensure_object, object_field_mut,
-    objects_in_list_field_mut, pod, set_if_empty, warnings, workload,
+    Kind, age, array_items, array_objects_mut, check_not_negative, ensure_object, object_field_mut,
+    pod, set_if_empty, warnings, workload,
 };
 use crate::{
     api::{Resource, StatusCause, names},
@@ -28,10 +28,10 @@ pub static STATEFUL_SETS: Resource = Resource::from_built_in_kind(&Kind {
     cells: |now, set| {
         let ready = workload::ready_replicas_table_cell(set);
         let mut cells = vec![set.name().into(), ready.into(), age::age_cell(now, set)];
-        cells.extend(workload::container_and_image_cells(set));
+        cells.extend(workload::container_and_image_table_cells(set));
         cells
     },
-    ..workload::WORKLOAD_KIND_DEFAULTS
+    ..workload::BASE_WORKLOAD_KIND
 });
 
 const MUTABLE_SPEC_FIELDS: [&str; 7] = [
@@ -60,7 +60,7 @@ fn set_defaults(set: &mut Value) {
         set_if_empty(ensure_object(retention), when, "Retain");
     }
     pod::defaults::set_template_defaults(spec.entry("template").or_insert(Value::Null));
-    for claim in objects_in_list_field_mut(spec, "volumeClaimTemplates") {
+    for claim in array_objects_mut(spec, "volumeClaimTemplates") {
         set_if_empty(claim, "apiVersion", "v1");
         set_if_empty(claim, "kind", "PersistentVolumeClaim");
         claim.insert("status".to_owned(), json!({"phase": "Pending"}));

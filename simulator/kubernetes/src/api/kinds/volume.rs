@@ -59,7 +59,7 @@ fn table_cells(now: Timestamp, volume: &Value) -> Vec<Value> {
         };
     vec![
         volume.name().into(),
-        format_size_cell(&spec["capacity"]["storage"]).into(),
+        storage_size_table_cell(&spec["capacity"]["storage"]).into(),
         format_access_modes(&spec["accessModes"]).into(),
         non_empty_str_or(&spec["persistentVolumeReclaimPolicy"], "").into(),
         displayed_phase(volume).into(),
@@ -77,7 +77,7 @@ pub(super) fn displayed_phase(object: &Value) -> &str {
     if object.is_terminating() { "Terminating" } else { phase }
 }
 
-pub(super) fn format_size_cell(value: &Value) -> String {
+pub(super) fn storage_size_table_cell(value: &Value) -> String {
     if value.is_null() { String::new() } else { unquoted_text(value) }
 }
 

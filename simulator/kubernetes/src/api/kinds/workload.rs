@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{api::StatusCause, selector::selects};
 
-pub(super) const WORKLOAD_KIND_DEFAULTS: Kind = Kind {
+pub(super) const BASE_WORKLOAD_KIND: Kind = Kind {
     api: ("apps", "v1"),
     categories: &[Borrowed("all")],
     status: true,
@@ -112,7 +112,7 @@ pub(super) fn ready_replicas_table_cell(object: &Value) -> String {
 }
 
 /// Returns the "Containers" and "Images" table cells of a workload.
-pub(super) fn container_and_image_cells(object: &Value) -> [Value; 2] {
+pub(super) fn container_and_image_table_cells(object: &Value) -> [Value; 2] {
     let containers = &object["spec"]["template"]["spec"]["containers"];
     let values =
         |field: &'static str| array_items(containers).filter_map(move |it| it[field].as_str());

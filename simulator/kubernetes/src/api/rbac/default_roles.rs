@@ -8,15 +8,15 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 /// An RBAC rule as `(verbs, API group, resources)`, for example `("get list", "core", "pods services")`.
-type CompactPolicyRule = (&'static str, &'static str, &'static str);
+type RuleShorthand = (&'static str, &'static str, &'static str);
 
 const READ_VERBS: &str = "get list watch";
 const WRITE_VERBS: &str = "create delete deletecollection patch update";
 const READ_WRITE_VERBS: &str = "create delete deletecollection get list patch update watch";
-const SENSITIVE_READ_RESOURCES: &str =
+const RESOURCES_HIDDEN_FROM_VIEW_ROLE: &str =
     "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy";
 
-const VIEW_RULES: &[CompactPolicyRule] = &[
+const VIEW_RULES: &[RuleShorthand] = &[
     (
         READ_VERBS,
         "core",
@@ -52,8 +52,8 @@ const VIEW_RULES: &[CompactPolicyRule] = &[
     (READ_VERBS, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
-const EDIT_RULES: &[CompactPolicyRule] = &[
-    (READ_VERBS, "core", SENSITIVE_READ_RESOURCES),
+const EDIT_RULES: &[RuleShorthand] = &[
+    (READ_VERBS, "core", RESOURCES_HIDDEN_FROM_VIEW_ROLE),
     ("impersonate", "core", "serviceaccounts"),
     (WRITE_VERBS, "core", "pods pods/attach pods/exec pods/portforward pods/proxy"),
     ("create", "core", "pods/eviction"),
@@ -84,17 +84,17 @@ const EDIT_RULES: &[CompactPolicyRule] = &[
     (WRITE_VERBS, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
-const ADMIN_RULES: &[CompactPolicyRule] = &[
+const ADMIN_RULES: &[RuleShorthand] = &[
     ("create", "authorization.k8s.io", "localsubjectaccessreviews"),
     (READ_WRITE_VERBS, "rbac.authorization.k8s.io", "rolebindings roles"),
 ];
 
-const BASIC_USER_RULES: &[CompactPolicyRule] = &[
+const BASIC_USER_RULES: &[RuleShorthand] = &[
     ("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     ("create", "authentication.k8s.io", "selfsubjectreviews"),
 ];
 
-const AUTH_DELEGATOR_RULES: &[CompactPolicyRule] = &[
+const AUTH_DELEGATOR_RULES: &[RuleShorthand] = &[
     ("create", "authentication.k8s.io", "tokenreviews"),
     ("create", "authorization.k8s.io", "subjectaccessreviews"),
 ];
@@ -114,11 +114,16 @@ pub(super) fn default_rbac_objects() -> &'static [Value] {
 /// Returns the ClusterRole `cluster-admin` and system roles such as `system:discovery`, each with its binding.
 fn system_roles() -> Vec<Value> {
     let everything =
-        [expand_compact_rules(&[("*", "*", "*")]), non_resource_url_rules("*", "*")].concat();
+        [policy_rules_from_shorthand(&[("*", "*", "*")]), non_resource_url_rules("*", "*")]
+            .concat();
     let roles = [
         ("cluster-admin", everything, "system:masters"),
-        ("system:auth-delegator", expand_compact_rules(AUTH_DELEGATOR_RULES), ""),
-        ("system:basic-user", expand_compact_rules(BASIC_USER_RULES), "system:authenticated"),
+        ("system:auth-delegator", policy_rules_from_shorthand(AUTH_DELEGATOR_RULES), ""),
+        (
+            "system:basic-user",
+            policy_rules_from_shorthand(BASIC_USER_RULES),
+            "system:authenticated",
+        ),
         ("system:discovery", non_resource_url_rules("get", DISCOVERY_URLS), "system:authenticated"),
         (
             "system:public-info-viewer",
@@ -161,7 +166,7 @@ fn user_facing_roles() -> Vec<Value> {
             "aggregationRule": {"clusterRoleSelectors": [{"matchLabels": labels(name)}]},
         });
         let source = json!({
-            "kind": "ClusterRole", "rules": expand_compact_rules(rows),
+            "kind": "ClusterRole", "rules": policy_rules_from_shorthand(rows),
             "metadata": {"name": format!("system:aggregate-to-{name}"), "labels": labels(name)},
         });
         [aggregated, source]
@@ -169,8 +174,8 @@ fn user_facing_roles() -> Vec<Value> {
     objects.collect()
 }
 
-fn expand_compact_rules(rows: &[CompactPolicyRule]) -> Vec<Value> {
-    let rule = |(verbs, group, resources): &CompactPolicyRule| {
+fn policy_rules_from_shorthand(rows: &[RuleShorthand]) -> Vec<Value> {
+    let rule = |(verbs, group, resources): &RuleShorthand| {
         let group = if *group == "core" { "" } else { group };
         json!({"verbs": split_words(verbs), "apiGroups": [group], "resources": split_words(resources)})
     };

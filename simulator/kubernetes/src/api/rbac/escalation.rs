@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     RequestAttributes, ResourceAttributes, User,
-    policy::referenced_role_location,
+    policy::role_ref_resource_and_namespace,
     rules::{format_as_go_string_slice, missing_permissions},
 };
 use crate::{
@@ -27,7 +27,7 @@ impl ApiServer {
     ) -> ApiResult {
         let Some(user) = writer.user.filter(|user| !user.is_privileged()) else { return Ok(()) };
         if resource.group != ROLES.group
-            || live.is_some_and(|live| differs_only_in_gc_metadata(object, live))
+            || live.is_some_and(|live| only_owners_or_finalizers_changed(object, live))
         {
             return Ok(());
         }
@@ -39,7 +39,7 @@ impl ApiServer {
             }
             self.describe_role_escalation(user, object, live)
         } else {
-            let (role, _) = referenced_role_location(object);
+            let (role, _) = role_ref_resource_and_namespace(object);
             let name = object.text("/roleRef/name");
             if self.has_permission(user, "bind", role, object.namespace(), name) {
                 return Ok(());
@@ -120,7 +120,7 @@ impl ApiServer {
 }
 
 /// Whether an update changes nothing except `ownerReferences`, `finalizers` and `managedFields`.
-fn differs_only_in_gc_metadata(object: &Value, live: &Value) -> bool {
+fn only_owners_or_finalizers_changed(object: &Value, live: &Value) -> bool {
     let content = |object: &Value| {
         let mut content = object.clone();
         for field in ["ownerReferences", "finalizers", "managedFields"] {

@@ -59,7 +59,7 @@ impl ApiServer {
 
     /// Returns the rules of the role in a binding's `roleRef`, or `None` if that role does not exist.
     pub(super) fn rules_of_bound_role<'a>(&'a self, binding: &'a Value) -> Option<Vec<&'a Value>> {
-        let (r, namespace) = referenced_role_location(binding);
+        let (r, namespace) = role_ref_resource_and_namespace(binding);
         let name = &binding["roleRef"]["name"];
         let role = self.list_roles_or_bindings(r, namespace).find(|role| name == role.name())?;
         Some(self.rules_of_role(role, &[]))
@@ -124,7 +124,7 @@ impl ApiServer {
 }
 
 /// Returns where to look up a binding's `roleRef`: `(ROLES, namespace)` or `(CLUSTER_ROLES, "")`.
-pub(super) fn referenced_role_location(binding: &Value) -> (&'static Resource, &str) {
+pub(super) fn role_ref_resource_and_namespace(binding: &Value) -> (&'static Resource, &str) {
     if binding["roleRef"]["kind"] == "Role" {
         (&ROLES, binding.namespace())
     } else {
@@ -151,7 +151,7 @@ fn subject_namespace<'a>(subject: &'a Value, binding: &'a Value) -> &'a str {
 
 impl MatchedBinding<'_> {
     pub(super) fn missing_role_message(&self) -> String {
-        let (r, _) = referenced_role_location(self.binding);
+        let (r, _) = role_ref_resource_and_namespace(self.binding);
         format!("{}.{} {} not found", r.singular, r.group, self.binding["roleRef"]["name"])
     }
 }

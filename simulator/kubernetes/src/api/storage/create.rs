@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{
     owners,
     store::object_key,
-    write::{WriteContext, WriteOutcome, check_custom_resource_size, fill_and_check_type_meta},
+    write::{WriteContext, WriteOutcome, check_custom_resource_size, ensure_type_meta},
 };
 use crate::{
     api::{
@@ -47,7 +47,7 @@ impl ApiServer {
         resource: &Resource,
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
-        fill_and_check_type_meta(resource, &mut object)?;
+        ensure_type_meta(resource, &mut object)?;
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;
         warnings.extend(owners::dedup_owner_references(writer, &mut object));
         let result = self.create_decoded_object(writer, resource, object);

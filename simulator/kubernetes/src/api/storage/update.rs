@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     owners,
-    write::{WriteContext, WriteOutcome, check_custom_resource_size, fill_and_check_type_meta},
+    write::{WriteContext, WriteOutcome, check_custom_resource_size, ensure_type_meta},
 };
 use crate::{
     api::{
@@ -59,7 +59,7 @@ impl ApiServer {
         subresource: &str,
         mut object: Value,
     ) -> ApiResult<WriteOutcome> {
-        fill_and_check_type_meta(resource, &mut object)?;
+        ensure_type_meta(resource, &mut object)?;
         let live = self.get_in_storage_version(resource, object.namespace(), object.name())?;
         let live = self.registry.to_served_version(resource, live);
         let mut warnings = self.decode_request_object(writer, resource, &mut object)?;

@@ -13,7 +13,7 @@ const MIN_WATCH_CACHE_CAPACITY: usize = 100;
 const MAX_WATCH_CACHE_CAPACITY: usize = 100 * 1024;
 
 /// How much history a watch cache tries to hold. A full cache doubles in size if its oldest change is newer than this.
-const WATCH_CACHE_TARGET_HISTORY: SignedDuration = SignedDuration::from_secs(75);
+const WATCH_CACHE_RETENTION: SignedDuration = SignedDuration::from_secs(75);
 
 /// The range of revisions that one resource's watch cache currently holds.
 #[derive(Clone, Debug)]
@@ -45,9 +45,9 @@ impl WatchCacheWindow {
     fn resize(&mut self, now: Timestamp) {
         let age = |index: usize| self.changes.get(index).map(|(_, at)| now.duration_since(*at));
         let newest_quarter = self.capacity - self.capacity / 4;
-        if age(0).is_some_and(|age| age < WATCH_CACHE_TARGET_HISTORY) {
+        if age(0).is_some_and(|age| age < WATCH_CACHE_RETENTION) {
             self.capacity = (self.capacity * 2).min(MAX_WATCH_CACHE_CAPACITY);
-        } else if age(newest_quarter).is_some_and(|age| age > WATCH_CACHE_TARGET_HISTORY) {
+        } else if age(newest_quarter).is_some_and(|age| age > WATCH_CACHE_RETENTION) {
             self.capacity = (self.capacity / 2).max(MIN_WATCH_CACHE_CAPACITY);
         }
     }

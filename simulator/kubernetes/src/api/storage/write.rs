@@ -23,7 +23,7 @@ use crate::{
 
 /// The maximum request size that etcd accepts (`--max-request-bytes`).
 const ETCD_MAX_REQUEST_BYTES: usize = 1536 * 1024;
-const SIZE_CHECK_THRESHOLD_BYTES: usize = 4 * 1024;
+const MIN_REQUEST_BYTES_FOR_SIZE_CHECK: usize = 4 * 1024;
 
 /// The time, field manager and options of one write request.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ pub(crate) fn check_custom_resource_size(
     object: &Value,
 ) -> ApiResult<()> {
     // Small requests skip the check: it takes hundreds of them to reach the limit.
-    let measured = writer.size >= SIZE_CHECK_THRESHOLD_BYTES && !is_built_in(resource);
+    let measured = writer.size >= MIN_REQUEST_BYTES_FOR_SIZE_CHECK && !is_built_in(resource);
     if measured && encode_json(object).len() > ETCD_MAX_REQUEST_BYTES {
         return Err(ApiError::new(500, "", "etcdserver: request is too large"));
     }
@@ -163,7 +163,7 @@ impl ApiServer {
 }
 
 /// Sets `apiVersion` and `kind` if they are missing, and rejects values that do not match `resource`.
-pub(crate) fn fill_and_check_type_meta(resource: &Resource, object: &mut Value) -> ApiResult<()> {
+pub(crate) fn ensure_type_meta(resource: &Resource, object: &mut Value) -> ApiResult<()> {
     let built_in = is_built_in(resource);
     let version = resource.api_version();
     let object = ensure_object(object);

@@ -48,7 +48,7 @@ impl ApiServer {
             );
             return Err(ApiError::conflict(&PODS, name, why));
         }
-        let bound = copy_pod_with_node_binding(pod, node, &metadata::format_time(writer.now))?;
+        let bound = pod_bound_to_node(pod, node, &metadata::format_time(writer.now))?;
         writer.tracked = true;
         self.update_object(&writer, &PODS, "binding", bound).map(drop)
     }
@@ -58,7 +58,7 @@ impl ApiServer {
         call: &ParsedApiRequest,
         target: &ResourcePath,
     ) -> HandlerResult {
-        let (writer, binding) = self.read_subresource_body(call, target, "Binding")?;
+        let (writer, binding) = self.parse_binding_or_eviction(call, target, "Binding")?;
         let node = binding["target"]["name"].as_str().unwrap_or_default();
         if node.is_empty() {
             let why = "Binding.core \"\" is invalid: target.name: Required value";
@@ -70,7 +70,7 @@ impl ApiServer {
     }
 }
 
-fn copy_pod_with_node_binding(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
+fn pod_bound_to_node(pod: &Value, node: &str, now: &str) -> ApiResult<Value> {
     let name = pod.name();
     let conflict = |why: String| {
         let r = Resource { plural: "pods/binding".into(), ..PODS.clone() };

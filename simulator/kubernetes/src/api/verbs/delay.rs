@@ -29,7 +29,7 @@ impl ApiServer {
             Method::GET => self.revision_wait_deadline(arrived_at, request.uri().query()?),
             Method::POST => {
                 let r = self.crd_resource_for_path(request.uri().path())?;
-                self.earliest_create_time_for_new_crd(arrived_at, r)
+                self.create_delayed_until(arrived_at, r)
             }
             _ => None,
         };

@@ -62,7 +62,7 @@ impl ApiServer {
         call: &ParsedApiRequest,
         target: &ResourcePath,
     ) -> HandlerResult {
-        let (writer, eviction) = self.read_subresource_body(call, target, "Eviction")?;
+        let (writer, eviction) = self.parse_binding_or_eviction(call, target, "Eviction")?;
         let given = &eviction["deleteOptions"];
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let options = DeleteOptions {

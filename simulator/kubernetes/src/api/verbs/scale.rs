@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 use super::{
     rest::{HandlerResult, ParsedApiRequest, ResourcePath},
     write::{
-        check_has_type_meta, check_kind_matches, fill_and_check_apply_name,
-        fill_and_check_name_from_url, patch_kind,
+        check_has_type_meta, check_kind_matches, check_object_matches_url, default_name_from_url,
+        patch_kind,
     },
 };
 use crate::{
@@ -50,21 +50,20 @@ impl ApiServer {
                     .value
             }
             Some(_) => json::parse_patch(call.request.body())?.value,
-            None if verb == "update" => fill_and_check_name_from_url(
-                target,
-                self.parse_body_as_object(call, r, &mut writer)?,
-            )?,
+            None if verb == "update" => {
+                check_object_matches_url(target, self.parse_body_as_object(call, r, &mut writer)?)?
+            }
             None => Value::Null,
         };
         let live = self.get_in_storage_version(r, target.namespace(), target.name())?;
         let live = self.registry.to_served_version(r, live);
         let paths = self.scale_paths(r);
-        let scale = build_scale_subresource(&paths, &live);
+        let scale = scale_from_object(&paths, &live);
         if verb == "get" {
             return Ok(Reply::json(200, &scale).into());
         }
         let written = self.write_scale(call, target, (writer, kind), &live, given)?;
-        Ok(Reply::json(200, &build_scale_subresource(&paths, &written)).into())
+        Ok(Reply::json(200, &scale_from_object(&paths, &written)).into())
     }
 
     /// Updates or patches the `scale` subresource of the stored object `live`, and returns the updated object. `body`
@@ -81,9 +80,9 @@ impl ApiServer {
         let paths = self.scale_paths(r);
         let path: Vec<&str> = paths.spec.split('.').collect();
         let owners = ScaleFieldOwnership::from_object(live, &path);
-        let scale = build_scale_subresource(&paths, live);
+        let scale = scale_from_object(&paths, live);
         let owned = owners.copy_owners_to_scale(scale.clone());
-        let tracked_as = patching::field_manager_for(&writer, &to_scale_subresource(r), "scale");
+        let tracked_as = patching::field_manager_for(&writer, &scale_resource_type(r), "scale");
         let shape = TypeSchema::builtin("autoscaling", "Scale");
         let written = if kind == Some(PatchKind::Apply) {
             server_side_apply_to_scale(call, target, &owned, &body, &tracked_as, &shape)?
@@ -94,7 +93,8 @@ impl ApiServer {
                 Some(_) => self.apply_patch(r, PatchKind::Merge, &scale, &body)?,
                 None => body,
             };
-            let sent = normalize_scale(&desired, validated_replicas(r, target.name(), &desired)?);
+            let sent =
+                normalize_scale_body(&desired, validated_replicas(r, target.name(), &desired)?);
             schema::track_update(Some(&owned), &sent, &tracked_as, &shape)
         };
         let mut object = live.clone();
@@ -142,27 +142,27 @@ fn server_side_apply_to_scale(
     type_schema: &TypeSchema,
 ) -> ApiResult<Value> {
     check_has_type_meta(applied)?;
-    let scale = to_scale_subresource(&target.r);
+    let scale = scale_resource_type(&target.r);
     check_kind_matches(&scale, applied)?;
     let writable = is_built_in(&target.r);
     if !writable && current["metadata"].get("managedFields").is_none() {
         let what = "create manager for existing fields: failed to convert live object";
-        return Err(crd_scale_apply_error(what, &scale, ("", "")));
+        return Err(scale_conversion_error(what, &scale, ("", "")));
     }
-    let (placed, misplaced) = fill_and_check_apply_name(target, applied.clone())?;
+    let (placed, misplaced) = default_name_from_url(target, applied.clone())?;
     let force = call.query.is_flag_true("force");
     let written = patching::server_side_apply(Some(current), &placed, manager, force, type_schema)?;
     let same = misplaced.is_none() && written["spec"] == current["spec"];
     if !writable && !same {
         let named = (applied.namespace(), applied.name());
-        return Err(crd_scale_apply_error("convert new object", &scale, named));
+        return Err(scale_conversion_error("convert new object", &scale, named));
     }
     misplaced.map_or(Ok(written), Err)
 }
 
 /// Builds the 500 error that kube-apiserver (up to 1.34) returns for a server-side apply to a custom resource's
 /// `scale`. The apply fails in this way if it changes the replica count, or if no field manager owns that count yet.
-fn crd_scale_apply_error(
+fn scale_conversion_error(
     failed_step: &str,
     scale: &Resource,
     (namespace, name): (&str, &str),
@@ -175,7 +175,7 @@ fn crd_scale_apply_error(
 }
 
 /// Returns a copy of `resource` that describes its `scale` subresource: kind `Scale` in `autoscaling/v1`.
-fn to_scale_subresource(resource: &Resource) -> Resource {
+fn scale_resource_type(resource: &Resource) -> Resource {
     let (group, version) = ("autoscaling".into(), "v1".into());
     Resource { kind: "Scale".into(), group, version, ..resource.clone() }
 }
@@ -191,12 +191,12 @@ fn validated_replicas(resource: &Resource, name: &str, scale: &Value) -> ApiResu
     if replicas < 0 && is_built_in(resource) {
         let cause =
             StatusCause::invalid("spec.replicas", replicas, "must be greater than or equal to 0");
-        return Err(ApiError::invalid(&to_scale_subresource(resource), name, &[cause]));
+        return Err(ApiError::invalid(&scale_resource_type(resource), name, &[cause]));
     }
     Ok(replicas)
 }
 
-fn build_scale_subresource(paths: &ScalePaths, object: &Value) -> Value {
+fn scale_from_object(paths: &ScalePaths, object: &Value) -> Value {
     let number =
         |path: &str| jsonpath::get_field(object, path).and_then(Value::as_i64).unwrap_or(0);
     let mut meta = Map::new();
@@ -215,7 +215,7 @@ fn build_scale_subresource(paths: &ScalePaths, object: &Value) -> Value {
 
 /// Returns the `Scale` in `body` with `spec.replicas` set to `replicas`. Like kube-apiserver, drops unknown and empty
 /// fields from the spec and status.
-fn normalize_scale(body: &Value, replicas: i64) -> Value {
+fn normalize_scale_body(body: &Value, replicas: i64) -> Value {
     let status = &body["status"];
     let selector = status["selector"].as_str().unwrap_or_default();
     let running = status["replicas"].as_i64().unwrap_or(0);

@@ -14,7 +14,7 @@ use crate::{
         storage::{
             patching::PatchKind,
             update::{check_uid, requested_resource_version},
-            write::{WriteContext, WriteOutcome, fill_and_check_type_meta},
+            write::{WriteContext, WriteOutcome, ensure_type_meta},
         },
         types::{TypeTable, decode::normalize_as_go_type},
         wire::{
@@ -42,7 +42,7 @@ impl ApiServer {
             return Err(ApiError::method_not_allowed());
         }
         let (writer, object) = self.parse_object_and_write_options(call, &target.r)?;
-        let object = fill_and_check_name_from_url(target, object)?;
+        let object = check_object_matches_url(target, object)?;
         let written = self.create_object(&writer, &target.r, object)?;
         self.response_for_write(call, &target.r, 201, written)
     }
@@ -54,7 +54,7 @@ impl ApiServer {
     ) -> HandlerResult {
         let (writer, object) = self.parse_object_and_write_options(call, &target.r)?;
         let name = target.name();
-        let mut object = fill_and_check_name_from_url(target, object)?;
+        let mut object = check_object_matches_url(target, object)?;
         let live = self.store.get(&target.r.id, target.namespace(), name);
         let exists = live.is_some();
         if let Some(live) = live {
@@ -100,7 +100,7 @@ impl ApiServer {
         }
         let live = live.ok_or_else(|| ApiError::not_found(&target.r, target.name()))?;
         let patched = self.apply_patch(&target.r, kind, &live, &patch.value)?;
-        let patched = fill_and_check_name_from_url(target, patched)?;
+        let patched = check_object_matches_url(target, patched)?;
         self.check_patched_object(&target.r, &patched)?;
         let written = self.update_object(&writer, &target.r, &target.subresource, patched)?;
         self.response_for_write(call, &target.r, 200, written)
@@ -134,10 +134,10 @@ impl ApiServer {
         let given = (applied.namespace().to_owned(), applied.name().to_owned());
         check_kind_matches(r, &applied)?;
         let (mut applied, misplaced) = match live {
-            Some(_) => fill_and_check_apply_name(target, applied)?,
-            None => (fill_and_check_name_from_url(target, applied)?, None),
+            Some(_) => default_name_from_url(target, applied)?,
+            None => (check_object_matches_url(target, applied)?, None),
         };
-        fill_and_check_type_meta(r, &mut applied)?;
+        ensure_type_meta(r, &mut applied)?;
         if live.is_none() {
             // There is no live object to compare the `resourceVersion` with.
             metadata::metadata_mut(&mut applied).remove("resourceVersion");
@@ -191,7 +191,7 @@ impl ApiServer {
     }
 
     /// Parses the body of a pod's `Binding` or `Eviction` request, and checks that it names the same pod as the URL.
-    pub(super) fn read_subresource_body<'c>(
+    pub(super) fn parse_binding_or_eviction<'c>(
         &self,
         call: &'c ParsedApiRequest,
         target: &ResourcePath,
@@ -300,7 +300,7 @@ pub(crate) fn check_kind_matches(resource: &Resource, applied: &Value) -> ApiRes
 
 /// Checks that the object's name and namespace match the request path. A missing namespace is copied from the path; a
 /// missing name is an error.
-pub(crate) fn fill_and_check_name_from_url(
+pub(crate) fn check_object_matches_url(
     target: &ResourcePath,
     mut object: Value,
 ) -> ApiResult<Value> {
@@ -339,14 +339,14 @@ pub(crate) fn fill_and_check_name_from_url(
 
 /// Copies a missing name or namespace from the URL into a server-side apply body. Returns the body, plus an error if it
 /// names another object than the URL. That error is deferred so that the caller can report field conflicts first.
-pub(crate) fn fill_and_check_apply_name(
+pub(crate) fn default_name_from_url(
     target: &ResourcePath,
     mut applied: Value,
 ) -> ApiResult<(Value, Option<ApiError>)> {
     if matches!(applied["metadata"], Value::Null | Value::Object(_)) && applied.name().is_empty() {
         metadata::metadata_mut(&mut applied).insert("name".into(), target.name().into());
     }
-    match fill_and_check_name_from_url(target, applied.clone()) {
+    match check_object_matches_url(target, applied.clone()) {
         Ok(placed) => Ok((placed, None)),
         Err(error) if applied["metadata"].is_object() => Ok((applied, Some(error))),
         Err(error) => Err(error),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::api::kinds::{
-    JsonFields, ensure_object, object_field_mut, objects_in_list_field_mut, set_if_empty,
+    JsonFields, array_objects_mut, ensure_object, object_field_mut, set_if_empty,
 };
 
 pub(super) fn set_pod_defaults(object: &mut Value) {
@@ -11,7 +11,7 @@ pub(super) fn set_pod_defaults(object: &mut Value) {
     set_spec_defaults(spec);
     set_if_empty(spec, "enableServiceLinks", true);
     for list in ["containers", "initContainers"] {
-        for container in objects_in_list_field_mut(spec, list) {
+        for container in array_objects_mut(spec, list) {
             let Some(resources) = object_field_mut(container, "resources") else { continue };
             let limits = resources.get("limits").and_then(Value::as_object).cloned();
             let Some(limits) = limits else { continue };
@@ -37,9 +37,9 @@ fn set_spec_defaults(spec: &mut JsonFields) {
         set_if_empty(spec, "serviceAccount", account);
     }
     for list in ["initContainers", "containers"] {
-        objects_in_list_field_mut(spec, list).for_each(set_container_defaults);
+        array_objects_mut(spec, list).for_each(set_container_defaults);
     }
-    objects_in_list_field_mut(spec, "volumes").for_each(set_volume_defaults);
+    array_objects_mut(spec, "volumes").for_each(set_volume_defaults);
 }
 
 fn set_container_defaults(container: &mut JsonFields) {
@@ -49,10 +49,10 @@ fn set_container_defaults(container: &mut JsonFields) {
     set_if_empty(container, "terminationMessagePath", "/dev/termination-log");
     set_if_empty(container, "terminationMessagePolicy", "File");
     set_if_empty(container, "resources", json!({}));
-    for port in objects_in_list_field_mut(container, "ports") {
+    for port in array_objects_mut(container, "ports") {
         set_if_empty(port, "protocol", "TCP");
     }
-    for variable in objects_in_list_field_mut(container, "env") {
+    for variable in array_objects_mut(container, "env") {
         if let Some(source) = object_field_mut(variable, "valueFrom") {
             set_field_ref_defaults(source);
         }
@@ -119,7 +119,7 @@ fn set_volume_defaults(volume: &mut JsonFields) {
         set_downward_api_defaults(downward);
     }
     let Some(projected) = object_field_mut(volume, "projected") else { return };
-    for source in objects_in_list_field_mut(projected, "sources") {
+    for source in array_objects_mut(projected, "sources") {
         if let Some(token) = object_field_mut(source, "serviceAccountToken") {
             set_if_empty(token, "expirationSeconds", 3600);
         }
@@ -130,7 +130,7 @@ fn set_volume_defaults(volume: &mut JsonFields) {
 }
 
 fn set_downward_api_defaults(downward: &mut JsonFields) {
-    objects_in_list_field_mut(downward, "items").for_each(set_field_ref_defaults);
+    array_objects_mut(downward, "items").for_each(set_field_ref_defaults);
 }
 
 fn set_field_ref_defaults(source: &mut JsonFields) {

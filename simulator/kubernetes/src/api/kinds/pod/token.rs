@@ -6,7 +6,7 @@ use rand::rngs::SmallRng;
 use serde_json::{Map, Value, json};
 
 use crate::api::{
-    kinds::{array_items, objects_in_list_field_mut},
+    kinds::{array_items, array_objects_mut},
     names,
 };
 
@@ -18,7 +18,7 @@ pub(super) fn mount_token_volume(spec: &mut Map<String, Value>, rng: &mut SmallR
     let name = names::generate_name("kube-api-access-", rng);
     let mut mounted = false;
     for list in ["initContainers", "containers"] {
-        for container in objects_in_list_field_mut(spec, list) {
+        for container in array_objects_mut(spec, list) {
             let mounts = container.entry("volumeMounts").or_insert_with(|| json!([]));
             if array_items(mounts).any(|mount| mount["mountPath"] == TOKEN_MOUNT_PATH) {
                 continue;

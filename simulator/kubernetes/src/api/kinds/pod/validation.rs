@@ -242,7 +242,7 @@ fn check_probe(probe: &Value, field_path: &str, probe_field: &str, causes: &mut 
 /// Validates a pod update. Only images, tolerations and `activeDeadlineSeconds` may change.
 pub(super) fn validate_update(pod: &Value, live: &Value) -> Vec<StatusCause> {
     let tolerations = check_tolerations_update(&pod["spec"], &live["spec"]);
-    let immutable = (spec_with_allowed_edits_undone(pod, live) != live["spec"])
+    let immutable = (spec_with_mutable_fields_reverted(pod, live) != live["spec"])
         .then(|| immutable_spec_error(pod, live));
     tolerations.into_iter().chain(immutable).collect()
 }
@@ -277,7 +277,7 @@ fn immutable_spec_error(pod: &Value, live: &Value) -> StatusCause {
 /// Returns the spec of the updated `pod`, with mutable fields such as images reset to their values in `live`.
 ///
 /// If the result still differs from the spec of `live`, the update changed an immutable field.
-fn spec_with_allowed_edits_undone(pod: &Value, live: &Value) -> Value {
+fn spec_with_mutable_fields_reverted(pod: &Value, live: &Value) -> Value {
     let mut spec = pod["spec"].clone();
     for list in ["containers", "initContainers"] {
         let before = &live["spec"][list];
