@@ -36,7 +36,7 @@ pub struct SearchProgress {
     pub steps: u64,
     /// The current depth of the breadth-first search, in steps from an initial state.
     pub depth: usize,
-    /// How often the planner has run, which is once for each distinct state that the operator observed.
+    /// The number of planner runs. Plans are cached, so the planner runs once per distinct input.
     pub pictures: usize,
 }
 
@@ -130,7 +130,7 @@ struct StateSpaceSearch<'a> {
     progress: SearchProgress,
 }
 
-/// A rule violation whose full trace has not been built yet. It holds only the last steps, from `state` onward.
+/// A rule violation and the last steps that led to it. The earlier steps, up to `state`, are reconstructed later.
 struct ViolationWithoutTrace {
     state: u32,
     /// The steps from `state` to the violation, each paired with the state in which it was taken.
@@ -244,7 +244,10 @@ impl StateSpaceSearch<'_> {
             world = next;
         }
         if violation.is_fault_free {
-            trace.push(("no more faults or edits occur from here on".to_owned(), String::new()));
+            trace.push((
+                "no more faults or spec edits occur from here on".to_owned(),
+                String::new(),
+            ));
         }
         for (at, (step, before)) in violation.taken.iter().enumerate() {
             let description = step.describe(before, &self.decisions);

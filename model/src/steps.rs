@@ -35,7 +35,7 @@ pub enum Step {
     Freeze,
 }
 
-/// The state after a step, or the rule that the step breaks.
+/// The model state after a step, or the correctness rule that the step violates.
 pub type StepResult = Result<World, BrokenRule>;
 
 /// Calls `visit` with each step that is possible from `world`, and with that step's result.
@@ -69,7 +69,8 @@ pub fn for_each_step(
     }
 }
 
-/// Calls `visit` for each fault-free step of etcd or Kubernetes at one ordinal.
+/// Calls `visit` for each normal action that etcd or Kubernetes can take for pod ordinal `slot`, such as creating the
+/// pod or electing its member as leader.
 pub fn visit_environment_steps(
     world: &World,
     slot: usize,
@@ -134,7 +135,8 @@ fn visit_faults(world: &World, visit: &mut dyn FnMut(Step, StepResult)) {
     fault(Step::Freeze, world.freeze_cache());
 }
 
-/// Visits reconcile passes with a rejected write, an operator crash, a lost response or an unreachable member.
+/// Calls `visit` for each way in which a reconcile can go wrong: a rejected write, an operator crash, a lost response
+/// or an unreachable member.
 fn visit_faulty_reconcile_passes(
     world: &World,
     decisions: &mut DecisionCache<'_>,
@@ -182,7 +184,7 @@ impl fmt::Display for Step {
             Self::Elect(slot) => write!(f, "member {slot} is elected leader"),
             Self::Arrive => write!(f, "etcd commits the pending membership change"),
             Self::Thaw => write!(f, "the operator's caches catch up"),
-            Self::Resize(size) => write!(f, "the user sets the size to {size}"),
+            Self::Resize(size) => write!(f, "the user sets the cluster size to {size}"),
             Self::Edit => write!(f, "the user changes the pod template"),
             Self::Mistake(true) => {
                 write!(f, "the user sets a broken pod template, with which etcd cannot start")
@@ -210,11 +212,13 @@ fn fmt_reconcile_pass(f: &mut fmt::Formatter<'_>, pass: &ReconcilePass) -> fmt::
     }
     f.write_str(match pass.end {
         Whole => return Ok(()),
-        WritesRejected => ", but the API server accepts only its status update",
+        WritesRejected => ", but the API server rejects every write except the status update",
         CrashAfterApply => {
             ", applies the Kubernetes objects, then crashes before the planned action"
         }
         CrashBeforeStatus => ", runs the planned action, then crashes before writing the status",
-        Late => ", and its membership change returns an error although etcd commits it later",
+        Late => {
+            ". Its request to change the membership returns an error, but etcd commits it later"
+        }
     })
 }

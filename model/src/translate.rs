@@ -39,7 +39,7 @@ pub struct PlannerTranslator {
 struct PrecomputedMember {
     ordinal: u32,
     name: String,
-    /// The etcd member ID for this ordinal. It is fixed: a replacement member gets the same ID as the initial one.
+    /// The etcd member ID. Unlike real etcd, the model reuses the ID when it replaces the member.
     id: u64,
     peer_url: String,
     client_url: String,
@@ -151,7 +151,7 @@ impl PlannerTranslator {
         }
     }
 
-    /// Returns the membership, which is known only if there is a leader and a voter responds.
+    /// Returns etcd's member list as the operator sees it. Reading the list needs a leader and a reachable voter.
     fn membership(&self, view: &OperatorView) -> Membership {
         let votes = |slot: usize| view.members[slot].role == Role::Voter;
         if view.leader.is_none()
@@ -207,7 +207,7 @@ impl PlannerTranslator {
         })
     }
 
-    /// Converts an entry of `status.members` into the member's ordinal and the model's form of that entry.
+    /// Converts an entry of the EtcdCluster's `status.members` to the model's type. Also returns the member's ordinal.
     pub fn parse_member_status(&self, member: &MemberStatus) -> Option<(usize, MemberStatusEntry)> {
         let slot = all_pod_ordinals().find(|slot| self.slots[*slot].name == member.name)?;
         let is_present = member.id == format!("{:x}", self.slots[slot].id);

@@ -1,11 +1,11 @@
-//! Model-checks certificate rotation: in every explored order of events, no TLS connection may be rejected.
+//! Model-checks certificate rotation: no order of events may cause a rejected TLS connection.
 //!
-//! At any time, a member may restart, and the user may replace the CAs or supply an external certificate. Mounted files
-//! lag behind their Secret. A member's files may lag indefinitely. The files of the user's etcd client are updated
-//! before the operator stops waiting for clients to load a new CA.
+//! At any time, a member may restart, and the user may replace the CAs or supply an external certificate. A Secret
+//! update can take arbitrarily long to reach a member. It reaches the user's etcd client within the time that the
+//! operator allows for clients to load a new CA.
 //!
-//! The operator's real code decides each step, on real certificates. A state records only which CA signed each
-//! certificate, so states that differ in nothing else are merged. Expiry and renewal are left to the operator's tests.
+//! The operator's real code decides each step, on real certificates. To keep the search small, a state records only
+//! which CA signed each certificate. Expiry and renewal are left to the operator's tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,7 @@ use operator::tls::{
 const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
-/// A delay long enough for the operator to assume that all clients have loaded a new CA bundle. The model backdates a
-/// CA change by this much to simulate the wait.
+/// How far the model backdates a CA change, to simulate that the operator has waited for clients to load the new CA.
 const PROPAGATED_CA_CHANGE_AGE: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
@@ -28,7 +27,7 @@ const PROPAGATED_CA_CHANGE_AGE: SignedDuration = SignedDuration::from_mins(6);
 pub enum SigningCa {
     /// The cluster's own CA. The number counts how often the user has replaced the CAs.
     Cluster(u8),
-    /// `Next(n)` is the CA that has been generated in advance as the successor of `Cluster(n)`.
+    /// A CA that the operator generates ahead of time for the next rotation. `Next(n)` will replace `Cluster(n)`.
     Next(u8),
     /// The external CA of a user-supplied certificate.
     Company(u8),
@@ -52,7 +51,7 @@ pub struct CertificateSigners {
 enum PropagationStage {
     /// The Secrets have just changed. The members and the user's etcd client may still see the old certificate files.
     New,
-    /// The etcd client that the user runs has received the updated certificate files. The members may not have.
+    /// The user's etcd client has the new certificate files, but the members may still have the old ones.
     Arrived,
     /// The time that the operator allows for clients to load the new CA bundle has passed.
     Done,
@@ -68,7 +67,7 @@ struct CertRotationState {
     now: SignerSetId,
     age: PropagationStage,
     files: [SignerSetId; CERT_HOLDER_COUNT],
-    /// For each member, the certificates that were mounted when it started. The member trusts the CAs in that set.
+    /// The certificates that each member had at startup. A member trusts only the CAs that it loaded then.
     started: [SignerSetId; MEMBER_COUNT],
 }
 
@@ -284,7 +283,8 @@ impl<'a> CertificateFixtures<'a> {
 
     /// Whether the CA bundles in `verifier` trust the server and peer certificates in `presented`.
     ///
-    /// The peer client certificate is not checked. The operator cannot observe it, and it rotates with the other two.
+    /// Ignores the client certificate that a member uses to dial its peers. The operator cannot observe that
+    /// certificate, which is rotated together with the server and peer certificates.
     fn is_trusted_by(&self, presented: SignerSetId, verifier: SignerSetId) -> bool {
         let (presented, verifier) = (&self.sets[presented], &self.sets[verifier]);
         verifier.authorities.contains(&presented.server)

@@ -40,7 +40,7 @@ states! {
         Nothing,
         /// The member list has the name but no client URLs, as for an initial member that has not started yet.
         Name,
-        /// The name and client URLs: the member has started.
+        /// etcd's member list shows both the name and the client URLs, so the member has started.
         All,
     }
 }
@@ -78,7 +78,7 @@ states! {
     Template {
         /// The latest valid template.
         Good,
-        /// An outdated, valid template.
+        /// A pod template that works, but that the user has since changed.
         Old,
         /// A broken template with which no member starts.
         Bad,
@@ -98,13 +98,13 @@ states! {
         /// The etcd configuration of a member that has already started. It lists no peers, so the member cannot start
         /// with an empty data directory.
         Started,
-        /// A leftover etcd configuration of a removed member that had the same ordinal.
+        /// The etcd configuration file is stale: it was written for a previous member at this ordinal.
         Earlier,
     }
 }
 
 states! {
-    /// Which member an entry of `status.members` refers to: none, one that was removed, or the current one.
+    /// Whether the EtcdCluster's status lists no member for an ordinal, a member since removed, or the current member.
     RecordedMember { Nobody, Earlier, Present }
 }
 
@@ -164,9 +164,9 @@ pub struct KubeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StaleCache {
     pub kube: KubeState,
-    /// For each ordinal, whether the cached pod is the live pod. Also true if neither exists.
+    /// For each ordinal, whether the cache and the API server have the same pod (or both have none).
     pub same_pod: [bool; MAX_MEMBERS],
-    /// For each ordinal, whether the cached PVC is the live PVC. Also true if neither exists.
+    /// For each ordinal, whether the cache and the API server have the same PVC (or both have none).
     pub same_claim: [bool; MAX_MEMBERS],
     /// Whether the pod template has been edited since the cache stopped updating.
     pub edited: bool,
@@ -263,13 +263,13 @@ impl World {
         self.cache.as_ref().map_or(&self.kube, |cache| &cache.kube)
     }
 
-    /// Whether the operator's cache has the current pod at ordinal `slot`. Also true if neither pod exists.
+    /// Whether the operator's cache and the API server have the same pod at ordinal `slot` (or both have none).
     #[must_use]
     pub fn is_cached_pod_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_pod[slot])
     }
 
-    /// Whether the operator's cache has the current PVC at ordinal `slot`. Also true if neither PVC exists.
+    /// Whether the operator's cache and the API server have the same PVC at ordinal `slot` (or both have none).
     #[must_use]
     pub fn is_cached_claim_current(&self, slot: usize) -> bool {
         self.cache.is_none_or(|cache| cache.same_claim[slot])

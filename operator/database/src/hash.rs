@@ -94,8 +94,7 @@ struct RetainedVersions {
     is_empty: bool,
 }
 
-/// Stored in place of a row number when a key's latest version is newer than the compacted revision. Compaction never
-/// removes such a row, so its number is not needed.
+/// A dummy row number for rows newer than the compaction revision. They always survive, so they need no tracking.
 const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
 
 impl RetainedVersions {
@@ -113,10 +112,9 @@ impl RetainedVersions {
         self.bits[at] = if is_retained { self.bits[at] | bit } else { self.bits[at] & !bit };
     }
 
-    /// Finds the rows that survive a compaction at `compact_revision`.
+    /// Finds the rows at or below `compact_revision` that are still their key's latest version at `revision`.
     ///
-    /// A row at or below that revision survives if its key has not changed again up to `revision`. To limit memory use,
-    /// the file is read in passes of at most `max_keys` keys each.
+    /// To limit memory use, reads the file in several passes of at most `max_keys` keys each.
     async fn find_in_database(
         database: &Database,
         compact_revision: i64,

@@ -72,7 +72,7 @@ impl Database {
         while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| ReadError::Page(self.root.page, what);
-            let page = page.ok_or(damaged("should list only buckets, but has another entry"))?;
+            let page = page.ok_or(damaged("has a non-bucket entry in the list of buckets"))?;
             if found.len() == MAX_BUCKETS {
                 return Err(damaged("has too many buckets"));
             }

@@ -23,15 +23,14 @@ use crate::{
 const OUTPUT_BUFFER_BYTES: usize = 8 << 20;
 const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 
-/// The TTL for a lease whose original TTL is unknown. Rolling a snapshot back to an earlier revision can bring back a
-/// key whose lease ended before the snapshot was taken. That lease is not in the snapshot, so it must be recreated.
+/// The TTL for a lease that a restore must recreate without knowing the original TTL. This happens when the lease was
+/// still active at the target revision, but had ended by the time of the snapshot.
 const FALLBACK_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// How far a restore raises the revision if the requested starting revision (`RewriteOptions::begin_at`) is too low.
+/// Added to the last restored revision to get the starting revision, if `RewriteOptions::begin_at` is too low.
 ///
-/// A restored cluster must start above the last restored revision. The requested revision is derived from the current
-/// time, so a wrong clock can make it too low.
+/// `begin_at` must exceed the last restored revision. It is derived from the clock, which may be wrong.
 const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -42,8 +41,8 @@ pub struct RewriteOptions {
     /// The revision at which the restored cluster starts. All earlier history is marked as compacted, so watchers of
     /// the previous cluster must relist.
     pub begin_at: Option<i64>,
-    /// The revision at which to compact the output. Used only by [`rewrite_with_replay`], when it replays writes.
-    /// Setting `begin_at` overrides this option and compacts the entire history.
+    /// The revision at which to compact the output. Ignored if no writes are replayed. Also ignored if `begin_at` is
+    /// set, which compacts the entire history.
     pub compact: Option<i64>,
 }
 
@@ -211,11 +210,11 @@ struct Rewriter<'a> {
     live: Option<(i64, VersionsSurvivingCompaction)>,
 }
 
-/// The key versions that survive compaction, as a map from key hash to `(last put, tombstone)`. Like etcd's own key
-/// index, the map fits in memory.
+/// Maps each key's hash to the revisions that survive compaction: `(last put, tombstone)`. The map fits in memory, as
+/// etcd's own key index does.
 ///
-/// The tombstone is set only if the key was deleted exactly at the compaction revision. Some etcd releases then keep
-/// the tombstone and others keep the last put, so the rewrite keeps both.
+/// Only a key deleted exactly at the compaction revision has a tombstone here. etcd releases differ in whether they
+/// keep such a key's last put or its tombstone, so both are kept.
 type VersionsSurvivingCompaction = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(entry: &KeyAndLease) -> [u8; 16] {

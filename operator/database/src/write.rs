@@ -125,10 +125,10 @@ impl DatabaseWriter {
         self.append_to_node(level, item);
     }
 
-    /// Writes the full node at tree `level` as a page, to make room for a new entry.
+    /// Writes the full B+ tree node at `level` as a page, and starts a new node.
     ///
-    /// A branch node first gives its last child to the next node. Otherwise the new entry could end up as that node's
-    /// only child, and every branch needs at least two.
+    /// Every branch node needs at least two children, but only one more may follow. A full branch therefore moves its
+    /// last child into the new node.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);

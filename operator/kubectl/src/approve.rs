@@ -117,7 +117,8 @@ pub async fn approve_with_confirmation(
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nEtcdCluster {name} in namespace {namespace} can lose writes as a result of {action}"
+        "{details}\nEtcdCluster {name} in namespace {namespace} can lose writes if you approve \
+         {action}"
     );
     if !APPROVALS_WITHOUT_DATA_LOSS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");

@@ -109,8 +109,8 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
         return Ok(());
     }
     if user.impersonate.is_none() {
-        let why = "--as-group needs a Kubernetes user to impersonate: add --as USER. With `kubectl \
-                   etcd shell`, add --kube-as USER instead";
+        let why = "--as-group needs a Kubernetes user to impersonate: add --as USER (for the \
+                   `shell` command, --kube-as USER)";
         return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());

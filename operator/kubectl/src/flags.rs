@@ -53,7 +53,7 @@ fn parse_timeout(argument: &str) -> Result<Timeout, InvalidTimeout> {
     Ok(Timeout(Some(limit.ok_or(InvalidTimeout)?).filter(|limit| !limit.is_zero())))
 }
 
-/// Defines `--kube-as`, which replaces kubectl's `--as` flag in the `shell` command. There, `--as` names the etcd user.
+/// Defines `--kube-as`, the Kubernetes impersonation flag of `shell`. That command uses `--as` for the etcd user.
 ///
 /// `--kube-as` has the same clap ID as the global `--as`, so clap stores its value in the same [`ConnectFlags`] field.
 fn kube_impersonation_flag() -> Arg {

@@ -104,7 +104,11 @@ fn updated_fence_annotation(
 }
 
 fn paused_message_suffix(cluster: &EtcdCluster) -> &'static str {
-    if cluster.is_paused() { ". The cluster is paused, so you must resume it first" } else { "" }
+    if cluster.is_paused() {
+        ". The cluster is paused, so nothing happens until you resume it"
+    } else {
+        ""
+    }
 }
 
 /// Finds a member by its full name (`demo-1`) or its ordinal (`1`).

@@ -102,8 +102,8 @@ fn cluster_health_and_table_row(
     if let Some(seen) = seen.filter(|seen| *seen < status.ready_replicas && is_healthy) {
         (is_healthy, reason) = (false, "StatusOutdated".to_owned());
         message = format!(
-            "the number of ready pods ({seen}) is lower than the number of healthy members in \
-             the status ({}). Check that the operator is running",
+            "the status seems outdated (healthy members reported: {}, pods actually ready: \
+             {seen}). Check that the operator is running",
             status.ready_replicas
         );
     }

@@ -75,8 +75,8 @@ pub async fn restore_with_timeout(
     })?;
     let prompt = format!(
         "EtcdCluster {name} in namespace {}{to}. This replaces all current data. The operator \
-         first saves that data in a safety backup, but writes made after the safety backup will \
-         be lost. The cluster is unavailable until the restore finishes",
+         first takes a safety backup. Writes made after the safety backup will be lost. The \
+         cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -90,8 +90,7 @@ pub async fn restore_with_timeout(
     let status = session.format_plugin_command("status", name);
     Ok(format!(
         "the operator accepted the restore of EtcdCluster {name}. Run {status} to follow the \
-         progress. If you need the previous data back later, restore the safety backup that the operator took \
-         beforehand\n"
+         progress. The previous data is kept in the safety backup, which you can restore later\n"
     ))
 }
 
@@ -126,8 +125,9 @@ fn confirmation_text_for_point_in_time(
     let status = cluster.status.as_ref().and_then(|it| it.backup.as_ref());
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {
-            "spec.backup.continuous is set, but the EtcdCluster's status does not show a continuous \
-             backup yet. Try again later, or restore an EtcdBackup or @latest instead"
+            "point-in-time recovery is not available yet, because the operator has not reported \
+             that continuous backup has started. Try again later, or restore an EtcdBackup or \
+             @latest instead"
         } else {
             "point-in-time recovery needs spec.backup.continuous, which is not set. Restore an \
              EtcdBackup or @latest instead"
@@ -160,7 +160,7 @@ async fn confirmation_text_for_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let other = format!(" will get the data of ANOTHER cluster, {of}, and");
+    let other = format!(" will get the data of ANOTHER cluster, {of}. It");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {

@@ -69,7 +69,7 @@ pub async fn run_shell(
     if command.is_empty() {
         check_endpoints_env_not_overridden(&own_shell, &endpoints).await?;
         print_to_stderr(&format!(
-            "etcdctl connects to EtcdCluster {name} in namespace {} until you exit this shell. \
+            "started a shell in which etcdctl connects to EtcdCluster {name} in namespace {}. \
              Try: etcdctl endpoint status -w table",
             session.namespace
         ));

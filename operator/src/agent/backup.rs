@@ -134,11 +134,11 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `stored`, a backup with the same name and cluster, already fulfills `job`.
+/// Whether `job` needs no new backup, because the store has `stored`, a backup of the same name and cluster.
 ///
-/// It does if both were requested at the same time, which means that `job` is a retry.
+/// True if `job` is a retry, which has the same request time as `stored`.
 ///
-/// A later `job` may come from a recreated EtcdBackup. It counts as fulfilled if any of these holds:
+/// Also true if `job` comes from a recreated EtcdBackup. That is assumed if `stored` is older and any of these holds:
 /// - `job.only_found` forbids taking a new backup.
 /// - Both are scheduled backups.
 /// - `stored` has a higher revision than the cluster has now.
@@ -154,8 +154,8 @@ fn is_fulfilled_by_stored_backup(
 
 /// Whether the backup `stored` was requested before the current cluster was created.
 ///
-/// Another cluster's backup may be reused only in that case. A newer backup may belong to a cluster of the same name
-/// that is still running and shares the store.
+/// A recreated cluster reuses only such backups. A later one may belong to an unrelated cluster that has the same name
+/// and shares the store.
 fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
     stored.time < job.cluster_since.unwrap_or(job.time)
 }
@@ -164,22 +164,21 @@ fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
 enum BackupRequestIntent {
     /// The EtcdBackup refers to a backup stored before the cluster was recreated. The agent reuses that backup.
     Same,
-    /// The EtcdBackup may ask for a new backup, or refer to one stored before the cluster was recreated. If such a
-    /// backup exists, the agent fails: a wrong guess would go unnoticed until the user restores the wrong data.
+    /// It is unknown whether the user wants a new backup, or the same-named one from before the cluster was recreated.
+    /// If that old backup exists, the agent fails. A wrong guess would go unnoticed until the wrong data is restored.
     Unclear,
     /// The EtcdBackup asks for a new backup. The agent ignores backups stored before the cluster was recreated.
     Other,
 }
 
-/// The cluster age below which a new EtcdBackup reuses a stored backup of the same name.
+/// An EtcdBackup created within this time after its cluster reuses a stored backup of the same name.
 ///
 /// After a disaster, users recreate an EtcdCluster and its EtcdBackups together from their manifests. Those EtcdBackups
 /// refer to the previous cluster's backups.
 const BACKUP_REUSE_MAX_CLUSTER_AGE: SignedDuration = SignedDuration::from_mins(10);
-/// The cluster age from which a new EtcdBackup is assumed to ask for a new backup.
+/// An EtcdBackup created at least this long after its cluster is treated as a request for a new backup.
 ///
-/// While the cluster is younger, the user may still be re-applying old manifests after a disaster. An EtcdBackup may
-/// then refer to a backup of the previous cluster.
+/// One created sooner may be an old manifest, re-applied after a disaster, that refers to an existing backup.
 const NEW_BACKUP_MIN_CLUSTER_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.

@@ -20,25 +20,23 @@ pub enum BackupError {
     /// The backups in the store cannot be listed or read.
     #[error(transparent)]
     Unknown(#[from] CatalogError),
-    /// The store has several backups with the requested name, so the agent cannot choose one to reuse. Each belongs to
-    /// a different earlier EtcdCluster with this cluster's name.
+    /// Several earlier clusters with this cluster's name have a backup of the requested name, so reuse is ambiguous.
     #[error(
         "the store has several backups with this name: {}. To take a new backup, choose another \
          name", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the backup name is taken: the store already has backup {0}, from before this cluster \
-         was recreated. To back up the current data, choose another name for the EtcdBackup. \
-         To restore the stored backup, create a new cluster whose spec.bootstrap.restore refers to it"
+        "the backup name is taken by a backup from before this cluster was recreated: {0}. To \
+         back up the current data, choose another name for the EtcdBackup. To restore the old \
+         backup, set spec.bootstrap.restore in a new cluster"
     )]
     Unclear(Box<StoredBackup>),
-    /// The store lacks the backup that the EtcdBackup refers to. No new backup is taken, because the EtcdBackup is
-    /// older than the cluster and so stands for an earlier cluster's data.
+    /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
         "the store has no backup with this name for cluster {0}. No new backup is taken, because \
-         this EtcdBackup is older than the cluster. If the backup is stored elsewhere, restore it \
-         into a new cluster: set the original store, prefix, namespace and cluster name in \
+         this EtcdBackup was copied from an earlier cluster. To restore the original backup, \
+         create a new cluster and give the original store and cluster name in \
          spec.bootstrap.restore"
     )]
     NotFound(String),
@@ -56,7 +54,7 @@ pub enum BackupError {
     #[error("failed to parse the snapshot from member {0}")]
     Unreadable(String, #[source] ReadError),
     #[error(
-        "member {member} sent an outdated snapshot: the snapshot ends at revision {sent}, but the \
+        "member {member} sent an outdated snapshot. The snapshot ends at revision {sent}, but the \
          member had already reached revision {confirmed}"
     )]
     Older {
@@ -66,19 +64,18 @@ pub enum BackupError {
         /// The revision that the member had reached before the snapshot was requested.
         confirmed: i64,
     },
-    /// The files needed for an in-place restore are missing or unusable. The safety backup that precedes the restore
-    /// checks them.
+    /// The check before an in-place restore found that the files to restore are missing or unusable.
     #[error("the backup store cannot restore {0}")]
     NoWay(String, #[source] Box<FetchError>),
-    /// The files needed for an in-place restore cannot be decrypted. The safety backup that precedes the restore checks
-    /// them. This error takes precedence over a failure of the safety backup itself.
+    /// The check before an in-place restore found that the files to restore cannot be decrypted. Reported even if the
+    /// accompanying backup of the current data has failed too.
     #[error("the backup store cannot restore {0} without the decryption key")]
     NoKey(String, #[source] Box<FetchError>),
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),
     #[error("failed to store {0}")]
     Upload(String, #[source] object_store::Error),
-    #[error("incomplete upload: the store has {found} bytes of {path}, but {sent} were sent")]
+    #[error("the upload of {path} is incomplete ({sent} bytes sent, {found} bytes stored)")]
     Cut {
         path: String,
         /// The object's size in the store, in bytes.

@@ -35,8 +35,8 @@ pub enum CatalogError {
     #[error("failed to parse backup manifest {0}")]
     Damaged(String, #[source] serde_json::Error),
     #[error(
-        "backup {name} has format version {format}, but this release supports only up to \
-         {COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION}: use a newer operator"
+        "backup {name} has format version {format}, but this release supports only up to version \
+         {COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION}. Use a newer operator"
     )]
     Format {
         /// The path of the manifest.
@@ -101,7 +101,7 @@ pub(super) async fn list_cluster_files(
 pub(super) struct ClusterBackupFiles {
     /// The manifests of the full backups, newest first.
     pub(super) manifests: Vec<Path>,
-    /// The change log files of each `RevisionHistoryId`, sorted by first revision.
+    /// The change log files, sorted by first revision. Each restore or quorum recovery starts a separate list.
     pub(super) log: BTreeMap<RevisionHistoryId, Vec<LogFileRangeAndPath>>,
     all: BTreeSet<Path>,
 }

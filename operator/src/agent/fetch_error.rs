@@ -47,8 +47,8 @@ pub enum FetchError {
         others: Vec<String>,
     },
     #[error(
-        "several clusters named {cluster} have a matching backup: {}. Choose one by giving \
-         the cluster to restore from as NAMESPACE/NAME/UID", format_backup_list(.found)
+        "several clusters named {cluster} have a matching backup: {}. To choose one, add its UID \
+         to the cluster name (NAMESPACE/NAME/UID)", format_backup_list(.found)
     )]
     Several {
         cluster: String,
@@ -85,8 +85,8 @@ pub enum FetchError {
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
         "the database in backup {name} takes {} MiB, but the backend quota is {} MiB: raise \
-         spec.options.quotaBackendBytes. If that field is unset, raise spec.storage.size, which \
-         determines the default quota", size >> 20, quota >> 20
+         spec.options.quotaBackendBytes. If you use the default quota, raise spec.storage.size \
+         instead", size >> 20, quota >> 20
     )]
     Quota {
         name: String,
@@ -104,11 +104,12 @@ pub enum FetchError {
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
-        "the temporary etcd that reads data directory {0} did not start. To see why, run \
-         `kubectl logs POD -c etcd` for the restore pod. The last request to etcd failed with"
+        "data directory {0} cannot be restored, because etcd did not start on a copy of it. To \
+         see why, run `kubectl logs POD -c etcd` for the restore pod. The last request to etcd \
+         failed with"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
-    /// The data directory has etcd authentication enabled, so the sidecar etcd denies access.
+    /// The data directory to restore has etcd authentication enabled, so the etcd started on it denies a snapshot.
     #[error(
         "data directory {0} has etcd authentication enabled, so it cannot be restored with \
          dataDir. Set spec.bootstrap.restore.file to the directory's `member/snap/db` file \
@@ -135,7 +136,7 @@ impl FetchError {
     pub(super) fn with_backup_name_and_recipients(self, backup: &BackupManifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
-        Self::Encrypted(format!("backup {} (recipients: {keys})", backup.name), why)
+        Self::Encrypted(format!("backup {} (encrypted for public key {keys})", backup.name), why)
     }
 }
 
@@ -207,10 +208,10 @@ impl fmt::Display for LatestStateNotRestorableError {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". If the store is still being replicated, wait for the file. Otherwise the file \
-                 is lost. To accept the loss of all writes after revision {last}, set `to: {last}` \
-                 in spec.bootstrap.restore. For an in-place restore, replace `@latest` with \
-                 `@{last}` in the restore annotation instead"
+                ". If the store is still being replicated, wait for the file. Otherwise, accept \
+                 the loss of all writes after revision {last}. For a new cluster, set `to: \
+                 {last}` in spec.bootstrap.restore. For an existing cluster, restore `@{last}` \
+                 instead of `@latest`"
             ),
             None => f.write_str(
                 ". If the store is still being replicated, wait for the file. \

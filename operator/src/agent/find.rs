@@ -158,7 +158,7 @@ async fn find_matching_backup_and_log(
     Ok(found.collect())
 }
 
-/// Selects an earlier backup and the change log files that together reproduce `backup`. Restoring them tests the log.
+/// Selects an earlier backup and the change log files that roll it forward to `backup`. Used to test the change log.
 ///
 /// Returns `None` if the log has a gap, or if `query`'s etcd version and keys cannot read the earlier backup.
 async fn select_previous_backup_and_log(

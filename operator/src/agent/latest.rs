@@ -29,9 +29,10 @@ pub(super) async fn find_latest_state(
     Ok((!backups.is_empty()).then(|| select_latest_state(backups, files)).transpose()?)
 }
 
-/// Returns the highest revision that can be restored from the store for `job.cluster`. Returns `None` if the store
-/// cannot be read. Also returns `None` if the latest backup's quorum recovery count differs from `job.recoveries`,
-/// because revisions are not comparable across a recovery.
+/// Returns the highest revision that can be restored from the backup store for `job.cluster`.
+///
+/// Returns `None` if the store is unreadable, or if a quorum recovery separates the latest backup from the running
+/// cluster. Revisions are not comparable across a recovery.
 pub(super) async fn highest_restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,
@@ -104,8 +105,8 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest of the backups with the highest quorum recovery count. Times alone could mislead: a backup
-/// records when it was requested, but its snapshot may have been taken later, after a recovery.
+/// Returns the newest backup, ordering by number of quorum recoveries first and by request time second. Time alone is
+/// not enough, because a backup requested before a recovery may have been taken after it.
 fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
         return &backups[0];
@@ -116,9 +117,8 @@ fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Looks for log files that cannot be restored because none of `backups` has their `RevisionHistoryId`. Considers
-/// only files that are newer than every backup. Returns the highest revision in those files, or `None` if there are
-/// none.
+/// Returns the highest revision in orphaned change log files, which have no full backup to be replayed onto. Ignores
+/// files older than the newest backup.
 fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));

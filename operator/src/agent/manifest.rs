@@ -16,7 +16,7 @@ use crate::tls::hex;
 
 /// The manifest format version for an uncompressed, unencrypted snapshot. Every release reads it.
 pub(super) const PLAIN_SNAPSHOT_MANIFEST_VERSION: u32 = 1;
-/// The manifest format version for a compressed or encrypted snapshot, and the newest that this release reads.
+/// The backup manifest version used for compressed or encrypted snapshots. This release rejects higher versions.
 pub(super) const COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION: u32 = 2;
 
 const SNAPSHOT_SUFFIXES: [&str; 4] = [PLAIN_SNAPSHOT_SUFFIX, ".db.zst", ".db.age", ".db.zst.age"];

@@ -112,9 +112,8 @@ pub struct BackupJob {
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: ClusterPath,
-    /// Creation time of the EtcdCluster. A backup requested in the cluster's first 10 minutes is assumed to be
-    /// re-applied from old manifests. If an earlier cluster with the same name stored that backup, the stored backup is
-    /// reused.
+    /// Creation time of the EtcdCluster. For 10 minutes after a cluster is recreated, an existing backup with the
+    /// requested name is reused. This keeps re-applied EtcdBackup manifests pointing at their original backups.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
     /// Look up the named backup in the store instead of taking a new one. Used for an EtcdBackup that was copied from
@@ -145,7 +144,7 @@ pub struct BackupJob {
     /// before that backup is restored.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
-    /// The cluster whose backup will be restored (see --opens), as NAMESPACE/NAME/UID. Defaults to --cluster.
+    /// Cluster that the backup named in --opens was taken from, as NAMESPACE/NAME/UID. Defaults to --cluster.
     #[arg(long, requires = "opens")]
     pub opens_of: Option<ClusterPath>,
     /// An `age-keygen` key file, or a directory of them; may be repeated. Used only to check that the data for a
@@ -210,8 +209,8 @@ pub struct FetchJob {
     /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file; may be gzip or zip.
     #[arg(long)]
     pub file: Option<String>,
-    /// Restore a data directory (--file) by taking a snapshot from the temporary etcd that serves it on this local
-    /// port.
+    /// Local port of a temporary etcd that runs on the data directory given in --file. A snapshot of that etcd is
+    /// restored.
     #[arg(long)]
     pub served_at: Option<u16>,
     /// Name of the backup, or `latest`.
@@ -256,8 +255,8 @@ pub struct FetchJob {
     /// The new member's data directory on the volume. Its contents are deleted.
     #[arg(long)]
     pub data_dir: String,
-    /// Data directory left by an earlier restore, to delete in order to free space; may be repeated. Its data must
-    /// already be backed up.
+    /// Old data directory to delete, to free space for the restore; may be repeated. Its data must already be backed
+    /// up.
     #[arg(long)]
     pub backed_up: Vec<String>,
 }

@@ -21,9 +21,8 @@ pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "was taken with etcd auth
      Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
-pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "the operator does not know its own image, \
-     which it needs for backup and restore pods: start \
-     the operator with --agent-image";
+pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configured for backup and \
+    restore pods. Start the operator with --agent-image set to the operator's own image";
 
 /// The directory for an agent's temporary files.
 pub const STAGING_DIR: &str = "/staging";
@@ -42,8 +41,7 @@ pub const EXIT_NEEDS_BACKUP: u8 = 3;
 pub const EXIT_NEEDS_NEW_POD: u8 = 4;
 /// The alias that selects the newest backup.
 pub const LATEST_BACKUP: &str = "latest";
-/// The restore annotation's target that means "the newest revision in the backup store". The `@` keeps it from clashing
-/// with the name of an EtcdBackup.
+/// In a restore request, selects the newest revision in the backup store. The `@` avoids clashes with EtcdBackup names.
 pub(crate) const LATEST_RESTORE_TARGET: &str = "@latest";
 
 /// The name of the log archiver's metric that reports the last revision saved to the backup store.

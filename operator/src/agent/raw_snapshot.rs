@@ -75,7 +75,7 @@ pub(super) async fn fetch_raw_snapshot(
     validate_and_rewrite_database(job, found, rewrite_options, staging).await
 }
 
-/// Describes a downloaded etcd database file that the operator did not back up, and that thus has no backup manifest.
+/// Metadata of a user-supplied etcd database file. Unlike the operator's own backups, such a file has no manifest.
 pub(super) struct DownloadedDatabaseInfo {
     /// The database's path as the user wrote it. Used as the backup's name in messages.
     pub(super) name: String,

@@ -1,8 +1,8 @@
-//! Checks in advance that the data for an in-place restore is in the store and can be decrypted. The operator backs up
-//! the running cluster before it restores, and the pod of that safety backup runs this check.
+//! Checks in advance that the data for an in-place restore is in the store and can be decrypted. The check runs as part
+//! of the safety backup, which saves the cluster's current data before the restore.
 //!
-//! Invariants: a missing decryption key is reported in preference to a failure of the safety backup itself. A user who
-//! saw only the backup failure might skip the backup, and start a restore that cannot succeed.
+//! Invariants: if the safety backup fails and the decryption key is also missing, the missing key is reported.
+//! Otherwise the user might skip the safety backup, and start a restore that cannot succeed.
 
 use std::sync::Arc;
 
@@ -16,10 +16,9 @@ use super::{
     packing::DecryptionKeys,
 };
 
-/// Checks that the data for a planned restore is in the store and can be decrypted. The restore target is
-/// `job.leads_to` or `job.opens`. If neither is set, nothing is checked.
+/// If `job` is the backup that precedes a restore, checks that the data to restore exists and can be decrypted.
 ///
-/// Unless the check fails, returns `outcome`, the result of the backup that precedes the restore.
+/// Returns the backup's own result, `outcome`, if the check passes or no restore is planned.
 pub(super) async fn check_restore_target(
     job: &BackupJob,
     context: &AgentContext,

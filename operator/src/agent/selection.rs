@@ -22,8 +22,8 @@ pub(super) struct SelectedBackupAndLog {
     pub(super) log: Vec<Path>,
     /// The revision up to which to restore. `None` restores exactly the full backup.
     pub(super) to: Option<i64>,
-    /// The revision at which to compact the restored data. Set only when a restore test rebuilds a backup from the
-    /// change log. The rebuilt data can match that backup only if both are compacted at the same revision.
+    /// The revision at which to compact the restored data. A restore test that replays the change log sets this to a
+    /// full backup's compaction revision, so that the result can be compared with that backup.
     pub(super) compact: Option<i64>,
     /// The point in time that the data will be restored to, if known. Every write acknowledged before then is included.
     pub(super) time: Option<Timestamp>,

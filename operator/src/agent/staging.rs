@@ -123,7 +123,7 @@ pub(super) async fn write_snapshot_to_staging<T>(
     snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)?
 }
 
-/// Rewrites the downloaded snapshot into the snapshot to restore, then deletes the downloaded files.
+/// Applies `options` to the downloaded snapshot to produce the file to restore, then deletes the downloaded files.
 ///
 /// `log` optionally holds the snapshot's revision, and the change log files to replay after that revision.
 pub(super) async fn rewrite_snapshot(

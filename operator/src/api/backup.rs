@@ -182,8 +182,8 @@ impl EtcdBackup {
         annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
-    /// Whether this object is a copy of an earlier EtcdBackup. A copy keeps the original's request time in the
-    /// `asked-at` annotation, so that time is before the copy's creation timestamp.
+    /// Whether this EtcdBackup was exported and created again. If so, its `asked-at` annotation (the original request
+    /// time) is earlier than its creation timestamp.
     pub(crate) fn is_copy_of_earlier_backup(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }

@@ -70,9 +70,9 @@ pub struct Restore {
     #[serde(default = "default_backup_name")]
     #[schemars(length(min = 1, max = 253))]
     pub from: String,
-    /// The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup. By
-    /// default, the whole backup is restored. With `from: latest`, the default also includes all later writes that
-    /// continuous backup has stored.
+    /// The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup.
+    /// Defaults to the revision of the named backup. With `from: latest`, defaults to the last write that was backed
+    /// up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::restore_target_schema")]
     pub to: Option<serde_json::Value>,

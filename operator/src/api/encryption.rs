@@ -36,8 +36,8 @@ pub enum InvalidRecipients {
     Count(usize),
     /// The entry at this index is a secret key.
     #[error(
-        "recipients[{0}] is a secret key and may have been exposed: generate a new key with \
-         `age-keygen` and use its public key (age1…)"
+        "recipients[{0}] is a secret key instead of a public key, and may have been exposed. \
+         Generate a new key with `age-keygen` and use its public key (age1…)"
     )]
     Secret(usize),
     /// The entry at this index is malformed, or is an SSH or plugin key.

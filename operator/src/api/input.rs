@@ -309,8 +309,8 @@ fn drop_defaults_of_miscapitalized_fields(
     fields
 }
 
-/// Whether `value` can be a shorthand for the object at `path`, as `storage: 8Gi` is for `storage: {size: 8Gi}`. False
-/// if `value` is an array, or if `path` is `spec` itself.
+/// Whether the scalar `value` may stand in for the object at `path`. For example, `storage: 8Gi` is short for
+/// `storage: {size: 8Gi}`. The top-level `spec` has no shorthand.
 fn is_scalar_shorthand_allowed(value: &Value, path: &str) -> bool {
     !value.is_array() && path.contains('.')
 }

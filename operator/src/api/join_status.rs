@@ -10,16 +10,16 @@ use super::schema;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinStatus {
-    /// Whether authentication was already enabled in the etcd cluster that this cluster joined. If so, the operator
-    /// never disables authentication, and keeps the client certificates that it needs to log in.
+    /// Whether the external etcd cluster already had authentication enabled when this cluster joined it. If so, the
+    /// operator never disables authentication, and keeps the client certificates that it needs to log in.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub authentication: bool,
-    /// Names of the etcd users that EtcdUser objects managed in the original cluster, before this cluster joined it.
-    /// The operator leaves each user unchanged until an EtcdUser of that name refers to this cluster.
+    /// etcd users inherited from the joined cluster, where EtcdUser objects managed them. The operator leaves such a
+    /// user unchanged until this cluster has an EtcdUser of the same name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<String>,
-    /// Time at which the operator saw the user's approval to remove the joined cluster's original members. The operator
-    /// removes those members only after a newer backup has completed. Absent if `spec.backup` is not set.
+    /// Time at which the operator saw the approval to remove the members that this cluster is migrating from. The
+    /// removal waits for a backup taken after this time. Absent if `spec.backup` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub removal_approved_at: Option<Time>,

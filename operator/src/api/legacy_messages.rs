@@ -28,8 +28,7 @@ pub(crate) fn infer_backup_wait_reason(message: &str) -> BackupWaitReason {
     }
 }
 
-/// Whether `message` reports a failed Kubernetes API request. Use only for errors from looking up the backup to
-/// restore.
+/// Whether a Kubernetes API request failed. `message` must be the error from looking up the backup to restore.
 pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::schema;
 
-/// etcd configuration options. Omitted options use etcd's defaults, unless their description gives a different default.
-/// Clusters created before the operator introduced its own defaults keep etcd's defaults.
+/// etcd configuration options. An omitted option takes the default stated in its description, or else etcd's default.
+/// Clusters created by early operator versions, which set no defaults, keep etcd's defaults.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EtcdOptions {

@@ -30,8 +30,8 @@ const VALIDATION_KEYWORDS: [&str; 13] = [
     "x-kubernetes-validations",
 ];
 
-/// Field names used to recognize the objects that have a scalar shorthand. For example, `clusterRef` has the field
-/// `name`, and can be shortened to `clusterRef: demo`. `tls` has `mode`, and can be shortened to `tls: true`.
+/// An object that has one of these fields may also be written as a scalar. For example, `clusterRef: demo` is short for
+/// `clusterRef: {name: demo}`.
 const FIELDS_INDICATING_SCALAR_SHORTHAND: [&str; 5] =
     ["clientsFrom", "mode", "name", "schedule", "size"];
 
@@ -43,8 +43,8 @@ const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Returns the validation keywords, such as `required`, that stay in the installed CRD of `kind`.
 ///
-/// They make it safe to roll back the operator. An older release fails to list a kind if it cannot parse one of the
-/// objects, such as one with `clusterRef: demo`. These keywords make the API server reject such objects.
+/// These keywords reject objects that an older operator cannot parse, such as one with `clusterRef: demo`. After an
+/// operator rollback, a single such object would make listing the whole kind fail.
 fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -156,10 +156,9 @@ fn strip_defaults(schema: &mut Value) {
     fields.into_iter().flat_map(Map::values_mut).for_each(strip_defaults);
 }
 
-/// Appends a type hint, such as "A number.", to a field's description.
+/// Appends a type hint, such as "A number.", to the description of a CRD field.
 ///
-/// Set `is_type_removed` if the installed CRD omits the field's `type`. `kubectl explain` shows such a field as
-/// `<Object>`, so the hint is added even if there is no description.
+/// If `is_type_removed`, also creates a missing description, because `kubectl explain` would show only `<Object>`.
 fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

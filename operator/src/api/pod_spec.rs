@@ -87,9 +87,9 @@ impl PodTemplate {
             });
             errors.extend(other.map(|field| {
                 format!(
-                    "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} container, \
-                     which accepts only the fields {}. For other settings, use spec.image, spec.resources or \
-                     spec.options",
+                    "{prefix}.containers: {field} cannot be set on the {ETCD_CONTAINER} \
+                     container. The allowed fields are {}. For other settings, use spec.image, \
+                     spec.resources or spec.options",
                     CUSTOMIZABLE_ETCD_CONTAINER_FIELDS.join(", ")
                 )
             }));

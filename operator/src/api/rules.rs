@@ -17,8 +17,8 @@ use super::{
 /// rejects it in `spec.storage.metadata`.
 const ARGO_SYNC_OPTIONS_ANNOTATION: &str = "argocd.argoproj.io/sync-options";
 
-/// The maximum number of labels in `spec.podTemplate.metadata`, matching the schema. The limit is needed because
-/// selecting which of these labels to copy to a backup pod takes quadratic time.
+/// The maximum number of labels in `spec.podTemplate.metadata`, matching the schema. It bounds the cost of filtering
+/// these labels for backup pods, which is quadratic.
 const MAX_POD_LABELS: usize = 64;
 
 pub(super) type ValidationErrors = Vec<String>;
@@ -100,9 +100,9 @@ impl EtcdOptions {
         let number = retention.strip_suffix(['s', 'm', 'h']).unwrap_or(retention);
         let by_revision = self.auto_compaction_mode == Some(AutoCompactionMode::Revision);
         let why = if by_revision && !is_number(retention) {
-            "a number of revisions, such as 1000, because autoCompactionMode is revision"
+            "a number of revisions, such as 1000, because autoCompactionMode is `revision`"
         } else if !is_number(number) {
-            "a duration such as 30m or 12h, or 0"
+            "a duration such as 30m or 12h, or 0 to keep all history"
         } else {
             return None;
         };
@@ -195,8 +195,8 @@ impl Restore {
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;
         if !is_one || self.backup_ref.is_some() == self.store.is_some() {
             errors.push(format!(
-                "{path} must have exactly one source: backupRef, cluster, file or dataDir. Also \
-                 set `store` for cluster, file or dataDir, but not for backupRef"
+                "{path} must have exactly one source: backupRef, cluster, file or dataDir. With \
+                 backupRef, omit `store`. With any other source, `store` is required"
             ));
         }
         let is_on_a_volume = self.store.as_ref().is_none_or(|it| it.volume.is_some());

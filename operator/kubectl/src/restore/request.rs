@@ -1,8 +1,7 @@
 //! Submits a restore request, and waits until the operator accepts or rejects it.
 //!
-//! Invariant: the plugin writes to the EtcdCluster only if its `resourceVersion` is unchanged since the last watch
-//! event. So the plugin never acts on an outdated status. For example, it cannot withdraw a request that the operator
-//! has just started to carry out.
+//! Invariant: every write to the EtcdCluster has a `resourceVersion` precondition, so the plugin never acts on an
+//! outdated status. For example, it cannot withdraw a request that the operator has just started to carry out.
 
 use std::time::Duration;
 
@@ -37,8 +36,8 @@ enum RestoreRequestError {
     #[error("the EtcdCluster was deleted while this command was running")]
     Deleted,
     #[error(
-        "no restore was requested: the EtcdCluster's status still shows an earlier request, \
-         which the operator must clear first. Check that the operator is running, and try again"
+        "no restore was requested, because the operator has not yet cleared an earlier request \
+         from the EtcdCluster's status. Check that the operator is running, and try again"
     )]
     StaleVerdict,
     #[error("no restore was requested")]
@@ -72,8 +71,8 @@ enum WatchOrAnnotateError {
 
 /// Requests a restore by setting the restore annotation to `value`, and waits until the operator accepts the request.
 ///
-/// `cluster` is the EtcdCluster as it was when the user confirmed the restore. If its UID or etcd cluster ID has
-/// changed since then, it is no longer the cluster that the user meant, so no request is made.
+/// `cluster` is the EtcdCluster that the user confirmed. Makes no request if it has since been recreated (new UID) or
+/// restored (new etcd cluster ID).
 pub(crate) async fn submit_and_wait(
     session: &Session,
     cluster: &EtcdCluster,
@@ -113,8 +112,8 @@ struct RestoreRequest<'a> {
 }
 
 impl RestoreRequest<'_> {
-    /// Requests the restore by writing the restore annotation. If the annotation of an earlier request is still there,
-    /// removes it first. The new annotation is written only once the status no longer mentions the earlier request.
+    /// Requests the restore by writing the restore annotation. First removes any earlier request, and waits for the
+    /// operator to clear that request from the status.
     async fn submit(&mut self) -> Result<(), RestoreRequestError> {
         let mut awaits_cleanup = false;
         loop {

@@ -21,25 +21,24 @@ use super::{
     position::{ResumeSource, newest_backup_revision},
 };
 
-/// How long the archiver waits for a requested full backup before it asks again.
+/// How long the log archiver waits for a full backup before it asks the operator again.
 ///
-/// The archiver asks through its exit code, which the operator can miss if the pod is deleted. Exits are more than ten
-/// minutes apart to avoid the kubelet's restart backoff.
+/// The archiver asks by exiting with a special code, which the operator can miss if the pod is deleted. The interval
+/// exceeds ten minutes, so that the kubelet resets its restart backoff between exits.
 const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(11 * 60);
 
 #[derive(Clone, Copy)]
 pub(super) struct LogAwaitingBackup {
-    /// The oldest revision that the awaited full backup may have. The change log starts at `from + 1`.
+    /// The revision after which the change log starts. The log needs a full backup at this revision or later.
     from: i64,
     since: Instant,
 }
 
 impl LogAwaitingBackup {
-    /// Starts waiting for a full backup if the change log that the archiver resumes needs one. Otherwise returns
-    /// `None`.
+    /// Returns `Some` if the resumed change log has a gap, and so needs a new full backup to be restorable.
     ///
     /// # Errors
-    /// Fails if the backup has not been requested yet. The archiver then exits with a code that requests it.
+    /// Fails if that backup has not been requested yet. The archiver's exit code then requests it from the operator.
     pub(super) async fn from_resume_source(
         source: ResumeSource,
         writer: &mut LogWriter,

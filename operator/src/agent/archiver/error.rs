@@ -32,8 +32,9 @@ pub enum ArchiverError {
     Damaged(String, #[source] LogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
-        "the cluster does not match the change log in the store: {0}. If the cluster was recovered \
-         from quorum loss, set the archiver's --recoveries flag to the number of recoveries so far"
+        "the cluster does not match the change log in the backup store: {0}. Check that the log \
+         archiver's --recoveries flag equals the number of times that the cluster was recovered \
+         from quorum loss"
     )]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
@@ -48,7 +49,8 @@ pub enum ArchiverError {
     #[error("the log archiver failed to reach the cluster. Last error")]
     Unreached(#[source] ConnectionError),
     #[error(
-        "writes since {until:.0} are not backed up, because the archiver failed to store {file}"
+        "writes since {until:.0} are not backed up, because the log archiver failed to store \
+         {file}"
     )]
     NotStored {
         /// The time up to which all writes are safely in the backup store.

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use crate::agent::LAST_ARCHIVED_REVISION_METRIC;
 
-/// The lower bound on how long the backup store may lag before the readiness probe fails. Without it, a short upload
-/// interval would let brief delays fail the probe.
+/// The archiver stays ready while its uploads lag by less than this, however short the upload interval is. This keeps
+/// brief delays from failing the readiness probe.
 const MIN_READINESS_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]

@@ -43,15 +43,15 @@ pub(super) struct LogWriter {
     /// The writes of the last archived revision, or empty if unknown. After a reconnect, the archiver fetches that
     /// revision again and compares the writes, to detect a cluster that has diverged from the log.
     writes: RevisionWrites,
-    /// A hash of the last archived revision's writes. Replaces `writes` after resuming an encrypted log, because the
-    /// archiver cannot decrypt the log to read them.
+    /// A hash of the last archived revision's writes. Set when the archiver resumes an encrypted log, from which it
+    /// cannot read the writes themselves.
     fingerprint: Option<RevisionFingerprint>,
     recipients: Option<Recipients>,
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd version of the newest full backup when the writer started. After a downgrade, etcd may be too old to
-    /// read that backup.
+    /// The etcd version that took the newest full backup, as of the writer's start. Used to detect a downgrade that
+    /// makes the backup unreadable.
     base: Option<String>,
 }
 
@@ -125,8 +125,8 @@ impl LogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if cluster_history != known {
             let what = format!(
-                "the cluster has ID {:x} and quorum recovery count {}, but the log was written \
-                 for ID {:x} and count {}",
+                "this is cluster {:x} after {} quorum recoveries, but the log is from cluster \
+                 {:x} after {} recoveries",
                 cluster_history.cluster,
                 cluster_history.recoveries,
                 known.cluster,
@@ -142,7 +142,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Fails if etcd `version` is too old to read the full backup that the log continues, as after a downgrade.
+    /// Fails if etcd has been downgraded to a `version` that cannot read the latest full backup.
     pub(super) fn check_backup_readable_by(&self, version: &str) -> Result<(), ArchiverError> {
         let Some(base) = &self.base else { return Ok(()) };
         let Ok(reader) = version.parse::<EtcdVersion>() else { return Ok(()) };
@@ -201,8 +201,8 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Whether `writes` agree with the writes of the last archived revision. Missing writes can be tolerated, because
-    /// etcd may have compacted them before it resent the revision.
+    /// Whether `writes`, which etcd has resent for the last archived revision, match what was archived. Compaction may
+    /// have dropped some of the writes, which does not count as a mismatch.
     fn matches_last_revision(&self, writes: &RevisionWrites) -> bool {
         if let Some(fingerprint) = self.fingerprint {
             return fingerprint == RevisionFingerprint::from_writes(writes);

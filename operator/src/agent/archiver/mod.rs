@@ -127,7 +127,7 @@ struct LogArchiver<'a> {
     /// Whether an attempt to continue the log has failed because the next revisions were compacted or too large to
     /// send.
     is_log_stuck: bool,
-    /// The revision of the full backup that the writer started from. `None` if it continued an existing log.
+    /// The revision of the full backup at which the archiver started a new change log. `None` if it resumed a log.
     starting_backup: Option<i64>,
     /// Set while the current log cannot be restored, because the store has no full backup to replay it onto.
     detached: Option<LogAwaitingBackup>,
@@ -172,7 +172,7 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some("the next transaction is so large that the etcd watch timed out".to_owned())
+                Some("the next transaction is too large for etcd to send in time".to_owned())
             }
             _ => None,
         };
@@ -203,11 +203,10 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection to etcd.
+    /// Counts a failed connection to etcd. After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, publishes
+    /// the highest backed-up revision as a metric.
     ///
-    /// After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, the cluster may need recovery. The operator
-    /// must then know whether the backup store or a surviving member has newer data. So the store's highest restorable
-    /// revision is published as a metric.
+    /// If quorum is lost, the metric tells the operator whether the backups or a surviving member have newer data.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
         if self.failures == CONNECTION_FAILURES_INDICATING_OUTAGE {
@@ -236,8 +235,9 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup taken since the cluster was last created, restored or \
-                 recovered from quorum loss (cluster ID: {:x}, quorum recoveries: {})",
+                "the store has no full backup that the change log can start from. Backups from \
+                 before the last restore or quorum recovery do not count (cluster ID: {:x}, \
+                 quorum recoveries: {})",
                 history.cluster, history.recoveries
             ));
         };
@@ -245,8 +245,8 @@ impl LogArchiver<'_> {
         if revision - last > MAX_CATCH_UP_REVISIONS {
             self.start_log_at_current_revision(member, history).await?;
             return needed(format!(
-                "the change log ends at revision {last}, which is too far behind the cluster's \
-                 revision {revision} for the archiver to catch up"
+                "the change log (at revision {last}) is too far behind the cluster's revision \
+                 {revision} to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

@@ -37,14 +37,14 @@ pub(super) struct ResumePosition {
 pub(super) enum ResumeSource {
     /// The archiver resumes from the revision of a full backup.
     Backup,
-    /// The archiver resumes at the end of a change log that is restorable, because it continues a stored full backup.
+    /// The archiver appends to an existing change log, which follows on from a full backup without a gap.
     Log,
-    /// The archiver resumes a change log that has a gap ending at revision `from`. A restore cannot use the rest of the
-    /// log until there is a full backup at that revision or later.
+    /// The archiver appends to a change log that lacks some revisions, the last of which is `from`. New writes become
+    /// restorable only once there is a full backup at `from` or later.
     Detached {
         from: i64,
-        /// Whether the archiver has already requested the missing backup. True if the newest log file is empty, because
-        /// the archiver uploads an empty file with each request.
+        /// Whether the archiver has already asked the operator for a full backup. The archiver records each request by
+        /// uploading an empty log file.
         is_requested: bool,
     },
 }
@@ -59,10 +59,8 @@ impl ResumePosition {
 /// Finds the revision after which the archiver resumes. Returns `None` if the store has neither a full backup nor a
 /// change log for `history`.
 ///
-/// The archiver normally resumes at the end of the log, even if a full backup is newer. Skipping to that backup would
-/// leave a gap in the log, and later revisions would be restorable only until the backup is pruned.
-///
-/// `can_continue` receives the log's last revision. If it returns false, the archiver does skip to a newer backup.
+/// Prefers the end of the log. Skips ahead to a newer full backup only if `can_continue` rejects the log's last
+/// revision. Skipping leaves a gap in the log, so later revisions become unrestorable once that backup is pruned.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,

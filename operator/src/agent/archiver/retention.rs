@@ -24,10 +24,9 @@ use crate::agent::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours.
+/// Deletes the change log files that point-in-time recovery within the last `job.log_hours` hours does not need.
 ///
-/// The store may also have logs that ended at an earlier restore or quorum recovery. Such a log is deleted entirely
-/// once it ended more than `job.log_hours` hours ago.
+/// Each restore or quorum recovery starts a new log. An old log is deleted entirely `job.log_hours` after it ended.
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,
@@ -94,8 +93,7 @@ async fn expired_log_files(
     Ok(files.into_iter().filter(is_expired).collect())
 }
 
-/// The facts that decide which files of a change log have expired: the time and revision of each full backup that
-/// belongs to the log, and the time at which the log ends.
+/// A change log's end time, and the (time, revision) of its full backups. Used to decide which log files have expired.
 #[derive(Default)]
 struct LogRetentionInputs {
     backups: Vec<(Timestamp, i64)>,

@@ -35,7 +35,7 @@ impl RevisionFingerprint {
         Self(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
 
-    /// Turns the unencrypted log file's path `plain` into the encrypted file's path, which includes this fingerprint.
+    /// Returns the path for an encrypted change log file: the path `plain`, plus this fingerprint and an `.age` suffix.
     pub(in super::super) fn encrypted_log_file_path(self, plain: &Path) -> Path {
         let suffix = format!("-{:08x}{LOG_FILE_SUFFIX}{ENCRYPTED_SUFFIX}", self.0);
         replace_suffix(plain, LOG_FILE_SUFFIX, &suffix)

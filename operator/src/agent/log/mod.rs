@@ -51,8 +51,8 @@ pub struct RevisionHistoryId {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a valid cluster history ID. Expected a hexadecimal cluster ID, a hyphen and \
-    the number of quorum recoveries, such as 7c1e-0"
+    "{0:?} is not a valid cluster history ID. Expected a value such as 7c1e-0, where 7c1e is the \
+     etcd cluster ID and 0 is the number of quorum recoveries"
 )]
 pub struct InvalidHistoryId(String);
 

@@ -50,7 +50,7 @@ enum ReplayInput {
 struct ReplayCursor {
     file: Path,
     last: i64,
-    /// The sub-revision for the next write of revision `last`. It counts that revision's writes replayed from `file`.
+    /// How many writes of revision `last` have been replayed from `file`. This is also the next write's sub-revision.
     writes: i64,
 }
 

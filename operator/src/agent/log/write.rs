@@ -27,7 +27,7 @@ pub(in super::super) struct LogFileBuilder {
 }
 
 impl LogFileBuilder {
-    /// Starts a log file at revision `last + 1`. Its first line records that revision `last` had arrived by `now`.
+    /// Starts a change log file for the revisions after `last`. Its first line is the timestamp `now`.
     pub(in super::super) fn new_after_revision(last: i64, now: Timestamp) -> io::Result<Self> {
         let packed = zstd_encoder()?;
         let mut file =

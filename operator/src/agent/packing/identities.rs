@@ -26,14 +26,14 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef (for a new cluster, \
-         spec.bootstrap.restore.identitySecretRef). If you run the agent by hand, pass --identity FILE"
+         Secret in spec.backup.identitySecretRef or spec.bootstrap.restore.identitySecretRef. On \
+         the command line, pass --identity FILE instead"
     )]
     NotNamed,
     #[error(
-        "the Secret named in identitySecretRef is missing or has no {SECRET_KEY_PREFIX} line. Create \
-         the Secret from the `age-keygen` key file, without a passphrase. If you run the agent by hand, check \
-         the --identity file instead"
+        "no decryption key was found. The Secret named in identitySecretRef (or the --identity \
+         file) is missing or has no {SECRET_KEY_PREFIX} line. Create it from an `age-keygen` key \
+         file that has no passphrase"
     )]
     NoKey,
     /// A key file contains a malformed secret key, and none of the valid keys decrypts the backup.

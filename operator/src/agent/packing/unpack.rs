@@ -35,8 +35,8 @@ pub enum UnpackError {
     Cut,
     /// The file unpacks to more than this many bytes.
     #[error(
-        "the decompressed file is larger than the limit of {} MiB. Raise \
-         spec.options.quotaBackendBytes, or upload the extracted snapshot", .0 >> 20
+        "the decompressed file is larger than the limit of {} MiB. Upload the extracted snapshot, \
+         or raise spec.options.quotaBackendBytes, from which the limit is derived", .0 >> 20
     )]
     TooLarge(u64),
     /// The zip archive does not contain exactly one file. Holds the actual number of files.

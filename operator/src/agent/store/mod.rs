@@ -52,7 +52,8 @@ pub enum StoreError {
     /// The endpoint is not Azure Blob Storage, so it must not receive the workload identity token.
     #[error(
         "endpoint {0} is not an Azure Blob Storage domain, so the ServiceAccount token cannot be \
-         sent to it: remove endpoint from the store configuration, or use an account key"
+         sent there safely. Either remove endpoint from the store configuration, or use an \
+         account key"
     )]
     NotOfAzure(String),
     /// The store's configuration is invalid, or its directory cannot be opened.
@@ -63,8 +64,8 @@ pub enum StoreError {
     NotListed(#[source] object_store::Error),
     /// The bucket or container does not exist.
     #[error(
-        "{0} does not exist in the store: create it. If it already exists and the endpoint URL \
-         includes its name, remove the name from the endpoint. The request failed with"
+        "{0} does not exist in the store. Create it. If the endpoint URL also contains the bucket \
+         or container name, remove the name from the endpoint. The request failed with"
     )]
     NoBucket(String, #[source] object_store::Error),
     /// No store type is configured.
@@ -129,7 +130,7 @@ const CONFIGURATION_HINTS: [(&str, &str); 5] = [
     ("a header you provided implies functionality that is not implemented", "set checksums: false"),
     (
         "with an explicit deny in a resource-based policy",
-        "if the bucket policy requires encryption headers, set serverSideEncryption",
+        "set serverSideEncryption if the bucket policy requires encryption headers",
     ),
     ("AuthorizationHeaderMalformed", "set region"),
     ("incorrectly configured region", "set region"),
@@ -140,8 +141,8 @@ pub(super) fn with_configuration_hint(message: String) -> String {
     match CONFIGURATION_HINTS.iter().find(|(symptom, _)| lower.contains(&symptom.to_lowercase())) {
         Some((_, advice)) => {
             format!(
-                "the store rejected a request: {advice} in the store configuration. \
-                The error was: {message}"
+                "the store rejected a request. In the store configuration, {advice}. The error \
+                 was: {message}"
             )
         }
         None => message,
@@ -279,8 +280,7 @@ async fn open_gcs_store(
         let token = required_env_var(context, STORE_TOKEN_FILE_ENV_VAR).map(str::to_owned);
         let (Some(provider), Ok(token)) = (provider, token) else {
             return Err(StoreError::NoIdentity(
-                "Google Cloud: set workloadIdentityProvider in the \
-                store configuration",
+                "Google Cloud. Set workloadIdentityProvider in the store configuration",
             ));
         };
         let tokens =

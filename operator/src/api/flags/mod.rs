@@ -48,9 +48,9 @@ const MAX_SAMPLING_RATE: u64 = 1_000_000;
 
 /// The message that explains why the `initial-corrupt-check` flag is rejected. The flag has its own message because
 /// users may copy it from kubeadm's etcd configuration.
-const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because one corrupt member would \
-     keep healthy members from starting. Remove the setting, and use spec.options.compactHashCheck to \
-     detect corruption";
+const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because with this check, one \
+    corrupt member could keep healthy members from starting. Remove the setting, and use \
+    spec.options.compactHashCheck to detect corruption";
 
 #[derive(Clone, Copy)]
 enum NameInEtcd35 {
@@ -162,8 +162,8 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     }
     let names = SUPPORTED_FLAGS.map(|(name, ..)| name).join(", ");
     Some(format!(
-        "cannot be set, because the operator does not let users configure this flag. Remove \
-         the flag. The supported flags are {names}"
+        "cannot be set, because the operator does not support this flag. Remove it. The supported \
+         flags are {names}"
     ))
 }
 

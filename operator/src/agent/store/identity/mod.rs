@@ -59,7 +59,8 @@ pub(super) fn with_aws_workload_identity(
     let is_set = |(variable, _): &(&'static str, _)| required_env_var(context, variable).is_ok();
     let found = AWS_IDENTITY_ENV_VARS.iter().find(|all| all.iter().all(is_set));
     let missing = StoreError::NoIdentity(
-        "AWS: annotate the ServiceAccount with eks.amazonaws.com/role-arn, or create an EKS Pod Identity association",
+        "AWS. Annotate the ServiceAccount with eks.amazonaws.com/role-arn, or create an EKS Pod \
+         Identity association",
     );
     for (variable, key) in *found.ok_or(missing)? {
         builder = builder.with_config(*key, required_env_var(context, variable)?);
@@ -89,8 +90,8 @@ pub(super) fn with_azure_workload_identity(
             return Err(StoreError::NotOfAzure(endpoint.to_owned()));
         }
     }
-    let advice = "Azure: annotate the ServiceAccount with azure.workload.identity/client-id, \
-                  and check that the Azure Workload ID webhook is running";
+    let advice = "Azure. Annotate the ServiceAccount with azure.workload.identity/client-id, and \
+                  check that the Azure Workload ID webhook is running";
     let value =
         |variable| required_env_var(context, variable).map_err(|_| StoreError::NoIdentity(advice));
     let mut builder = builder
@@ -141,7 +142,7 @@ enum TokenExchangeError {
     NoAnswer(#[from] object_store::client::HttpError),
     #[error("failed to build the token request for Google STS")]
     NoRequest(#[from] http::Error),
-    #[error("Google STS did not issue a token for this ServiceAccount: {0} {1}")]
+    #[error("Google STS did not issue a token for this ServiceAccount (HTTP {0}): {1}")]
     Refused(StatusCode, String),
 }
 
