@@ -33,10 +33,10 @@ pub struct PlannerTranslator {
     /// The planner's desired states, indexed by cluster size and then by whether the pod template is broken.
     desired: [[Desired; 2]; MAX_MEMBERS + 1],
     version: String,
-    slots: [PrecomputedMember; MAX_MEMBERS],
+    slots: [MemberFixture; MAX_MEMBERS],
 }
 
-struct PrecomputedMember {
+struct MemberFixture {
     ordinal: u32,
     name: String,
     /// The etcd member ID. Unlike real etcd, the model reuses the ID when it replaces the member.
@@ -65,7 +65,7 @@ impl PlannerTranslator {
             let ordinal = u32::from(ordinal_to_u8(slot));
             let file_name = member_config::file_name(identity, ordinal);
             let started = |id| member_config::config_for_started_member(&desired, ordinal, id);
-            PrecomputedMember {
+            MemberFixture {
                 ordinal,
                 name: identity.member_name(ordinal),
                 id: ids[&ordinal],

@@ -20,7 +20,7 @@ const CERT_HOLDER_COUNT: usize = 3;
 const MEMBER_COUNT: usize = CERT_HOLDER_COUNT - 1;
 
 /// How far the model backdates a CA change, to simulate that the operator has waited for clients to load the new CA.
-const PROPAGATED_CA_CHANGE_AGE: SignedDuration = SignedDuration::from_mins(6);
+const CA_PROPAGATION_DELAY: SignedDuration = SignedDuration::from_mins(6);
 
 /// Identifies the CA that signed a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,7 +48,7 @@ pub struct CertificateSigners {
 
 /// How far the latest change to the certificate Secrets has spread to the members and the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum PropagationStage {
+enum SecretPropagationStage {
     /// The Secrets have just changed. The members and the user's etcd client may still see the old certificate files.
     New,
     /// The user's etcd client has the new certificate files, but the members may still have the old ones.
@@ -65,7 +65,7 @@ struct CertRotationState {
     signers: u8,
     company: Option<u8>,
     now: SignerSetId,
-    age: PropagationStage,
+    age: SecretPropagationStage,
     files: [SignerSetId; CERT_HOLDER_COUNT],
     /// The certificates that each member had at startup. A member trusts only the CAs that it loaded then.
     started: [SignerSetId; MEMBER_COUNT],
@@ -198,7 +198,7 @@ impl<'a> CertificateFixtures<'a> {
         let list = |signers: &[SigningCa], is_peer_ca| {
             signers.iter().map(|it| self.ca_certificate(*it, is_peer_ca)).collect()
         };
-        let ago = if is_propagated { PROPAGATED_CA_CHANGE_AGE } else { SignedDuration::ZERO };
+        let ago = if is_propagated { CA_PROPAGATION_DELAY } else { SignedDuration::ZERO };
         ActiveCertificates {
             server: self.server_certificate(set.server),
             authorities: list(&set.authorities, false),
@@ -224,7 +224,7 @@ impl<'a> CertificateFixtures<'a> {
         found
     }
 
-    fn signer_set_of(&mut self, active: &ActiveCertificates) -> CertificateSigners {
+    fn identify_certificate_signers(&mut self, active: &ActiveCertificates) -> CertificateSigners {
         let mut signer = |pair, is_peer_ca| self.find_signer(pair, is_peer_ca);
         let (server, operator, user) = (
             signer(&active.server, false),
@@ -260,7 +260,7 @@ impl<'a> CertificateFixtures<'a> {
         })
     }
 
-    fn next_signer_set(&mut self, input: CertRotationInput) -> SignerSetId {
+    fn signers_after_rotation_step(&mut self, input: CertRotationInput) -> SignerSetId {
         if let Some(known) = self.decisions.get(&input) {
             return *known;
         }
@@ -275,7 +275,7 @@ impl<'a> CertificateFixtures<'a> {
         };
         let now = self.build_certificates(&self.sets[input.now], input.is_propagated);
         let next = (self.rule)(&now, &desired);
-        let next = self.signer_set_of(&next);
+        let next = self.identify_certificate_signers(&next);
         let next = self.intern_signer_set(next);
         self.decisions.insert(input, next);
         next
@@ -300,13 +300,13 @@ impl<'a> CertificateFixtures<'a> {
 impl CertRotationState {
     fn new(certs: &mut CertificateFixtures<'_>) -> Self {
         let first = certs.clusters[0].1.clone();
-        let first = certs.signer_set_of(&first);
+        let first = certs.identify_certificate_signers(&first);
         let now = certs.intern_signer_set(first);
         Self {
             signers: 0,
             company: None,
             now,
-            age: PropagationStage::Done,
+            age: SecretPropagationStage::Done,
             files: [now; CERT_HOLDER_COUNT],
             started: [now; MEMBER_COUNT],
         }
@@ -320,15 +320,16 @@ impl CertRotationState {
             company: self.company,
             members_know: started.all(|it| certs.have_same_ca_bundles(*it, self.now)),
             members_show: true,
-            is_propagated: self.age == PropagationStage::Done,
+            is_propagated: self.age == SecretPropagationStage::Done,
         };
-        let mut next = certs.next_signer_set(input);
+        let mut next = certs.signers_after_rotation_step(input);
         let files = &self.files[..MEMBER_COUNT];
         if !files.iter().all(|it| certs.is_trusted_by(*it, next)) {
-            next = certs.next_signer_set(CertRotationInput { members_show: false, ..input });
+            next = certs
+                .signers_after_rotation_step(CertRotationInput { members_show: false, ..input });
         }
         if next != self.now {
-            (self.now, self.age) = (next, PropagationStage::New);
+            (self.now, self.age) = (next, SecretPropagationStage::New);
         }
         self
     }
@@ -346,11 +347,13 @@ impl CertRotationState {
             steps.push((what, after));
         };
         step("time passes".to_owned(), &|it| match it.age {
-            PropagationStage::New => {
-                it.age = PropagationStage::Arrived;
+            SecretPropagationStage::New => {
+                it.age = SecretPropagationStage::Arrived;
                 it.files[MEMBER_COUNT] = it.now;
             }
-            PropagationStage::Arrived | PropagationStage::Done => it.age = PropagationStage::Done,
+            SecretPropagationStage::Arrived | SecretPropagationStage::Done => {
+                it.age = SecretPropagationStage::Done
+            }
         });
         for member in 0..MEMBER_COUNT {
             step(format!("member {member} restarts"), &|it| it.started[member] = it.now);

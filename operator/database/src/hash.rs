@@ -95,7 +95,7 @@ struct RetainedVersions {
 }
 
 /// A dummy row number for rows newer than the compaction revision. They always survive, so they need no tracking.
-const UNCOMPACTED_ROW_MARKER: u64 = u64::MAX;
+const ROW_NEWER_THAN_COMPACTION: u64 = u64::MAX;
 
 impl RetainedVersions {
     fn contains(&self, row_number: u64) -> bool {
@@ -135,13 +135,13 @@ impl RetainedVersions {
                 let key = key_fingerprint(&KeyAndLease::from_row(&row)?.key);
                 if (from..=until).contains(&key) {
                     let this =
-                        if at.main > compact_revision { UNCOMPACTED_ROW_MARKER } else { number };
+                        if at.main > compact_revision { ROW_NEWER_THAN_COMPACTION } else { number };
                     let before =
                         if at.is_deletion { live.remove(&key) } else { live.insert(key, this) };
-                    if let Some(before) = before.filter(|it| *it != UNCOMPACTED_ROW_MARKER) {
+                    if let Some(before) = before.filter(|it| *it != ROW_NEWER_THAN_COMPACTION) {
                         kept.set_row_retained(before, false);
                     }
-                    if !at.is_deletion && this != UNCOMPACTED_ROW_MARKER {
+                    if !at.is_deletion && this != ROW_NEWER_THAN_COMPACTION {
                         kept.set_row_retained(this, true);
                     }
                 }

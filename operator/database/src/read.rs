@@ -69,7 +69,7 @@ impl Database {
     pub async fn buckets(&self) -> Result<Vec<Bucket>, ReadError> {
         let mut rows = self.cursor_from_root_page(self.read_page(self.root.page).await?);
         let mut found = Vec::new();
-        while let Some((row, is_bucket)) = rows.next_row_with_bucket_flag().await? {
+        while let Some((row, is_bucket)) = rows.next_row_or_nested_bucket().await? {
             let page = u64_at(&row.value, 0).filter(|_| is_bucket);
             let damaged = |what| ReadError::Page(self.root.page, what);
             let page = page.ok_or(damaged("has a non-bucket entry in the list of buckets"))?;
@@ -158,7 +158,7 @@ struct CursorLevel {
 impl RowCursor<'_> {
     /// Returns the next row, or `None` at the end of the bucket.
     pub async fn next(&mut self) -> Result<Option<Row>, ReadError> {
-        match self.next_row_with_bucket_flag().await? {
+        match self.next_row_or_nested_bucket().await? {
             Some((_, true)) => {
                 let page = self.levels.last().map_or(0, |level| level.page.number);
                 Err(ReadError::Page(page, "has a nested bucket, which etcd never creates"))
@@ -167,7 +167,7 @@ impl RowCursor<'_> {
         }
     }
 
-    async fn next_row_with_bucket_flag(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
+    async fn next_row_or_nested_bucket(&mut self) -> Result<Option<(Row, bool)>, ReadError> {
         loop {
             let depth = self.levels.len();
             let Some(level) = self.levels.last_mut() else { return Ok(None) };

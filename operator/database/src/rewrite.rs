@@ -31,7 +31,7 @@ const MAX_TRACKED_LEASES: usize = 4 << 20;
 /// Added to the last restored revision to get the starting revision, if `RewriteOptions::begin_at` is too low.
 ///
 /// `begin_at` must exceed the last restored revision. It is derived from the clock, which may be wrong.
-const FALLBACK_REVISION_INCREASE: i64 = 1_000_000_000;
+const FALLBACK_REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -343,7 +343,7 @@ impl Rewriter<'_> {
             return Err(RewriteError::NotThere { wanted, first: self.compacted.max(1), last });
         }
         if let Some(begin_at) = self.edit.begin_at {
-            let fallback = last.saturating_add(FALLBACK_REVISION_INCREASE);
+            let fallback = last.saturating_add(FALLBACK_REVISION_BUMP);
             last = if begin_at > last { begin_at } else { fallback };
             let (key, value) = (revision_from_number(last).to_bytes(), Bytes::new());
             writer.write_row(Row { key, value }).await?;

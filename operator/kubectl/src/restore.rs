@@ -100,11 +100,11 @@ fn confirmation_text_for_latest_revision(cluster: &EtcdCluster) -> Result<String
             "restoring @latest needs a backup store: set spec.backup.store, or name an EtcdBackup";
         return fail_with_message(why);
     }
-    require_decryption_key_ref(cluster)?;
+    check_decryption_key_configured(cluster)?;
     Ok(" will be restored to the highest revision in the backup store".to_owned())
 }
 
-fn require_decryption_key_ref(cluster: &EtcdCluster) -> Result<(), PluginError> {
+fn check_decryption_key_configured(cluster: &EtcdCluster) -> Result<(), PluginError> {
     let options = cluster.spec.backup.as_ref();
     if options.is_some_and(|it| it.encryption.is_some() && it.identity_secret_ref.is_none()) {
         let why = format!(
@@ -134,7 +134,7 @@ fn confirmation_text_for_point_in_time(
         };
         return fail_with_message(why);
     }
-    require_decryption_key_ref(cluster)?;
+    check_decryption_key_configured(cluster)?;
     Ok(match target {
         RestoreTarget::Revision(revision) => format!(" will be restored to revision {revision}"),
         RestoreTarget::Time(time) => format!(" will be restored to its state at {time}"),

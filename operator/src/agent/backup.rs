@@ -7,7 +7,7 @@
 //! - A backup that is already in the store is not taken again.
 //!
 //! A recreated EtcdCluster may find its predecessor's backups in the store. Such a backup is reused only if
-//! `--only-found` is set, or if the EtcdBackup was created soon after the cluster (`BACKUP_REUSE_MAX_CLUSTER_AGE`).
+//! `--only-found` is set, or if the EtcdBackup was created soon after the cluster (`MAX_CLUSTER_AGE_TO_REUSE_BACKUP`).
 
 use std::sync::Arc;
 
@@ -113,8 +113,8 @@ pub(super) async fn find_existing_backup(
             find_backups_by_name(store, &files.manifests, &job.name).await?.into_iter();
         if job.cluster.uid.as_ref() == Some(&uid) {
             is_used = backups.len() > 0;
-            if let Some(this) = backups
-                .find(|it| is_fulfilled_by_stored_backup(job, cluster_revision, &it.manifest))
+            if let Some(this) =
+                backups.find(|it| is_backup_already_taken(job, cluster_revision, &it.manifest))
             {
                 return Ok(Some(this));
             }
@@ -142,7 +142,7 @@ pub(super) async fn find_existing_backup(
 /// - `job.only_found` forbids taking a new backup.
 /// - Both are scheduled backups.
 /// - `stored` has a higher revision than the cluster has now.
-fn is_fulfilled_by_stored_backup(
+fn is_backup_already_taken(
     job: &BackupJob,
     cluster_revision: i64,
     stored: &BackupManifest,
@@ -175,11 +175,11 @@ enum BackupRequestIntent {
 ///
 /// After a disaster, users recreate an EtcdCluster and its EtcdBackups together from their manifests. Those EtcdBackups
 /// refer to the previous cluster's backups.
-const BACKUP_REUSE_MAX_CLUSTER_AGE: SignedDuration = SignedDuration::from_mins(10);
+const MAX_CLUSTER_AGE_TO_REUSE_BACKUP: SignedDuration = SignedDuration::from_mins(10);
 /// An EtcdBackup created at least this long after its cluster is treated as a request for a new backup.
 ///
 /// One created sooner may be an old manifest, re-applied after a disaster, that refers to an existing backup.
-const NEW_BACKUP_MIN_CLUSTER_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
+const MIN_CLUSTER_AGE_TO_IGNORE_OLD_BACKUPS: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.
 fn is_request_for_new_backup(job: &BackupJob) -> bool {
@@ -190,9 +190,9 @@ fn is_request_for_new_backup(job: &BackupJob) -> bool {
 fn infer_request_intent(job: &BackupJob) -> BackupRequestIntent {
     let since = job.cluster_since.unwrap_or(job.time);
     let age = job.time.duration_since(since);
-    if job.only_found || age < BACKUP_REUSE_MAX_CLUSTER_AGE {
+    if job.only_found || age < MAX_CLUSTER_AGE_TO_REUSE_BACKUP {
         BackupRequestIntent::Same
-    } else if age < NEW_BACKUP_MIN_CLUSTER_AGE {
+    } else if age < MIN_CLUSTER_AGE_TO_IGNORE_OLD_BACKUPS {
         BackupRequestIntent::Unclear
     } else {
         BackupRequestIntent::Other
@@ -270,7 +270,7 @@ mod tests {
     }
 
     fn matches_request(revision: i64, taken: &BackupManifest) -> bool {
-        is_fulfilled_by_stored_backup(&backup_job(taken.scheduled), revision, taken)
+        is_backup_already_taken(&backup_job(taken.scheduled), revision, taken)
     }
 
     #[test]

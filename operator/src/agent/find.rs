@@ -20,8 +20,8 @@ use super::{
     log::{LogChain, LogEntry, LogFileRange, RevisionHistoryId, build_log_chain, read_entries},
     packing::{DecryptionKeys, decrypt_stream, stream_raw_file},
     selection::{
-        LogFilesByHistory, SelectedBackupAndLog, history_id_of, log_files_of_same_history,
-        select_backup_and_later_log,
+        LogFilesByHistory, SelectedBackupAndLog, history_id_of, log_files_for_backup,
+        select_backup_and_following_log_files,
     },
 };
 use crate::api::{restore_target::RestoreTarget, version::EtcdVersion};
@@ -141,7 +141,7 @@ async fn find_matching_backup_and_log(
             if is_named {
                 return Ok(vec![backup.into()]);
             }
-            return Ok(vec![select_backup_and_later_log(backup, &files.log)]);
+            return Ok(vec![select_backup_and_following_log_files(backup, &files.log)]);
         }
     };
     backups.retain(|it| query.is_etcd_version_compatible(it));
@@ -177,7 +177,7 @@ async fn select_previous_backup_and_log(
         if !is_before || !query.is_etcd_version_compatible(&stored) || !has_same_authentication {
             continue;
         }
-        let log = log_files_of_same_history(&stored, &files.log);
+        let log = log_files_for_backup(&stored, &files.log);
         let LogChain { files, last } = build_log_chain(log, it.revision, of.revision);
         if last != of.revision {
             return Ok(None);
@@ -210,7 +210,7 @@ fn select_backup_for_revision(
     let mut found: BTreeMap<Option<RevisionHistoryId>, SelectedBackupAndLog> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
         let LogChain { files, last } =
-            build_log_chain(log_files_of_same_history(backup, log), backup.manifest.revision, to);
+            build_log_chain(log_files_for_backup(backup, log), backup.manifest.revision, to);
         nearest.record_restorable_revision(last, to);
         let history = history_id_of(backup);
         if last == to && !found.contains_key(&history) {

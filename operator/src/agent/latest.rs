@@ -15,7 +15,8 @@ use super::{
     fetch_error::{FetchError, LatestStateNotRestorableError},
     log::RevisionHistoryId,
     selection::{
-        SelectedBackupAndLog, history_id_of, log_files_of_same_history, select_backup_and_later_log,
+        SelectedBackupAndLog, history_id_of, log_files_for_backup,
+        select_backup_and_following_log_files,
     },
 };
 use crate::restorable::{BackupAndVolumeRevisions, RestorableRevisions, RevisionGap};
@@ -41,7 +42,7 @@ pub(super) async fn highest_restorable_revision(
         list_files_by_uid(store, &job.cluster, job.store.prefix()).await.ok()?.pop_first()?;
     let backups = read_backups(store, &files).await.ok()?;
     backups.first()?;
-    history_id_of(newest_backup_in_last_history(&backups))
+    history_id_of(newest_backup_since_last_recovery(&backups))
         .filter(|it| it.recoveries == job.recoveries)?;
     select_latest_state(backups, &files)
         .map_or_else(|it| it.gap.restorable, |it| Some(it.restored_state().revision))
@@ -66,7 +67,7 @@ fn select_latest_state(
     mut backups: Vec<StoredBackup>,
     files: &ClusterBackupFiles,
 ) -> Result<SelectedBackupAndLog, LatestStateNotRestorableError> {
-    let newest = newest_backup_in_last_history(&backups).clone();
+    let newest = newest_backup_since_last_recovery(&backups).clone();
     if let Some(known) = last_orphaned_log_revision(&backups, files) {
         let gap = RevisionGap { restorable: None, known };
         return Err(LatestStateNotRestorableError { gap, backup: None });
@@ -80,7 +81,7 @@ fn select_latest_state(
         backups.into_iter().partition(|it| files.has_snapshot(it));
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
-    let log = log_files_of_same_history(&newest, &files.log);
+    let log = log_files_for_backup(&newest, &files.log);
     let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
@@ -95,7 +96,10 @@ fn select_latest_state(
     match (restorable.newest_unrestorable_revisions(), base) {
         (None, Some(base)) => {
             let skipped = missing_after(Some(base.manifest.revision)).collect();
-            Ok(SelectedBackupAndLog { skipped, ..select_backup_and_later_log(base, &files.log) })
+            Ok(SelectedBackupAndLog {
+                skipped,
+                ..select_backup_and_following_log_files(base, &files.log)
+            })
         }
         (gap, _) => {
             let gap =
@@ -107,7 +111,7 @@ fn select_latest_state(
 
 /// Returns the newest backup, ordering by number of quorum recoveries first and by request time second. Time alone is
 /// not enough, because a backup requested before a recovery may have been taken after it.
-fn newest_backup_in_last_history(backups: &[StoredBackup]) -> &StoredBackup {
+fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
         return &backups[0];
     };

@@ -87,7 +87,7 @@ pub(super) fn history_id_of(backup: &StoredBackup) -> Option<RevisionHistoryId> 
     backup.manifest.history.as_ref()?.parse().ok()
 }
 
-pub(super) fn log_files_of_same_history<'a>(
+pub(super) fn log_files_for_backup<'a>(
     backup: &StoredBackup,
     log: &'a LogFilesByHistory,
 ) -> &'a [LogFileRangeAndPath] {
@@ -95,13 +95,13 @@ pub(super) fn log_files_of_same_history<'a>(
 }
 
 /// Selects `backup` plus the change log files after it, up to the first gap in the log.
-pub(super) fn select_backup_and_later_log(
+pub(super) fn select_backup_and_following_log_files(
     backup: StoredBackup,
     log: &LogFilesByHistory,
 ) -> SelectedBackupAndLog {
     let revision = backup.manifest.revision;
     let LogChain { files, last } =
-        build_log_chain(log_files_of_same_history(&backup, log), revision, i64::MAX);
+        build_log_chain(log_files_for_backup(&backup, log), revision, i64::MAX);
     let to = Some(last).filter(|last| *last > revision);
     SelectedBackupAndLog { to, ..SelectedBackupAndLog::with_log_files(backup, files, last) }
 }

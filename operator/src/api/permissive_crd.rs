@@ -65,7 +65,7 @@ pub(super) fn relax_crd_validation(
     for version in relaxed["spec"]["versions"].as_array_mut().into_iter().flatten() {
         let scales = version["subresources"]["scale"].is_object();
         let schema = &mut version["schema"]["openAPIV3Schema"];
-        normalize_formats(schema);
+        normalize_schema_formats(schema);
         if !retained.contains(&"required")
             && let Some(fields) = schema.as_object_mut()
         {
@@ -183,7 +183,7 @@ fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
 }
 
 /// Replaces or removes `format` values that Kubernetes does not know and would warn about.
-fn normalize_formats(schema: &mut Value) {
+fn normalize_schema_formats(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             match fields.get("format").and_then(Value::as_str) {
@@ -191,9 +191,9 @@ fn normalize_formats(schema: &mut Value) {
                 Some(QUANTITY_FORMAT | RESTORE_TARGET_FORMAT) => drop(fields.remove("format")),
                 _ => {}
             }
-            fields.values_mut().for_each(normalize_formats);
+            fields.values_mut().for_each(normalize_schema_formats);
         }
-        Value::Array(items) => items.iter_mut().for_each(normalize_formats),
+        Value::Array(items) => items.iter_mut().for_each(normalize_schema_formats),
         _ => {}
     }
 }

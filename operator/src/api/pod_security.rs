@@ -102,7 +102,7 @@ const ALLOWED_VOLUME_TYPES: [&str; 9] = [
 ];
 
 /// The key prefixes of the deprecated annotations that select an AppArmor or seccomp profile.
-const PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
+const SECURITY_PROFILE_ANNOTATION_PREFIXES: [&str; 3] = [
     "container.apparmor.security.beta.kubernetes.io/",
     "container.seccomp.security.alpha.kubernetes.io/",
     "seccomp.security.alpha.kubernetes.io/pod",
@@ -147,7 +147,9 @@ impl PodTemplate {
         for (key, profile) in &self.metadata.annotations {
             let is_confined = ["", "runtime/default", "docker/default"].contains(&profile.as_str())
                 || profile.starts_with("localhost/");
-            if !is_confined && PROFILE_ANNOTATION_PREFIXES.iter().any(|it| key.starts_with(it)) {
+            if !is_confined
+                && SECURITY_PROFILE_ANNOTATION_PREFIXES.iter().any(|it| key.starts_with(it))
+            {
                 let setting = format!("sets {key} to {profile:?}");
                 let advice = "use runtime/default or localhost/PROFILE";
                 reject("spec.podTemplate.metadata.annotations", &setting, advice);

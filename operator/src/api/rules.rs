@@ -133,7 +133,7 @@ impl BackupOptions {
         let mut errors = self.store.validation_errors("spec.backup.store");
         let keys = self.encryption.as_ref().and_then(|it| parse_recipients(&it.recipients).err());
         errors.extend(keys.map(|why| format!("spec.backup.encryption.{why}")));
-        errors.extend(key_in_secret_name_error(self.identity_secret_ref.as_ref(), "spec.backup"));
+        errors.extend(pasted_private_key_error(self.identity_secret_ref.as_ref(), "spec.backup"));
         let is_age = |text: &String| text.parse::<Span>().is_ok_and(|it| it.is_positive());
         if let Some(age) = self.max_age.as_ref().filter(|it| !is_age(it)) {
             let why = format!("spec.backup.maxAge is {age:?}: write a duration such as 13h or 90m");
@@ -161,7 +161,7 @@ impl BackupOptions {
 }
 
 /// Returns an error message if `identitySecretRef` contains a private key instead of the name of a Secret.
-fn key_in_secret_name_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
+fn pasted_private_key_error(secret: Option<&SecretReference>, path: &str) -> Option<String> {
     secret.filter(|it| contains_age_secret_key(&it.name)).map(|_| {
         format!(
             "{path}.identitySecretRef contains an age secret key instead of the name of a Secret. The \
@@ -189,7 +189,7 @@ impl Restore {
     fn validation_errors(&self) -> ValidationErrors {
         let path = "spec.bootstrap.restore";
         let mut errors =
-            Vec::from_iter(key_in_secret_name_error(self.identity_secret_ref.as_ref(), path));
+            Vec::from_iter(pasted_private_key_error(self.identity_secret_ref.as_ref(), path));
         let Self { backup_ref, cluster, file, data_dir, .. } = self;
         let fields = [backup_ref.is_some(), cluster.is_some(), file.is_some(), data_dir.is_some()];
         let is_one = fields.into_iter().filter(|it| *it).count() == 1;

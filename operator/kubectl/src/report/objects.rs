@@ -92,7 +92,7 @@ fn to_redacted_yaml(mut object: Value) -> String {
 
 /// The domains whose annotations appear in the diagnostic report. All other annotations are left out, because other
 /// tools may store whole manifests in them.
-const KEPT_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
+const REPORTED_ANNOTATION_DOMAINS: [&str; 2] = ["etcd.etcd.io/", "kubernetes.io/"];
 
 /// The container fields that may hold passwords, and are therefore redacted in the diagnostic report. In the etcd
 /// container, only `env` is redacted.
@@ -104,7 +104,8 @@ fn redact_object(object: &mut Value) {
         Value::Object(fields) => {
             fields.remove("managedFields");
             if let Some(Value::Object(annotations)) = fields.get_mut("annotations") {
-                let is_kept = |key: &str| KEPT_ANNOTATION_DOMAINS.iter().any(|it| key.contains(it));
+                let is_kept =
+                    |key: &str| REPORTED_ANNOTATION_DOMAINS.iter().any(|it| key.contains(it));
                 annotations.retain(|key, _| is_kept(key));
                 annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
             }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::verdict::{RestoreVerdict, is_restoring, restore_verdict};
 use crate::{PluginError, Session, annotate_if_unchanged, backup::is_permanent_watch_error};
-use WatchOrAnnotateError::{Annotate, TimedOut, Watch};
+use ClusterAccessError::{Annotate, TimedOut, Watch};
 
 /// Why a restore request failed. The messages also tell the user whether the restore may still start.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +41,7 @@ enum RestoreRequestError {
     )]
     StaleVerdict,
     #[error("no restore was requested")]
-    NotSubmitted(#[source] WatchOrAnnotateError),
+    NotSubmitted(#[source] ClusterAccessError),
     #[error("the operator rejected the restore: {0}\nThe request was withdrawn")]
     Rejected(String),
     #[error("another client removed or replaced the restore request; check the cluster's status")]
@@ -50,17 +50,17 @@ enum RestoreRequestError {
         "{}\nThe request is still in place, and the restore may start later. To withdraw it: {withdraw}",
         error_chain_to_string(cause)
     )]
-    StillInPlace { cause: WatchOrAnnotateError, withdraw: String },
+    StillInPlace { cause: ClusterAccessError, withdraw: String },
     #[error(
         "{}\nThe API server may have stored the request anyway, so the restore may start later. \
          To withdraw it: {withdraw}",
         error_chain_to_string(cause)
     )]
-    MaybeInPlace { cause: WatchOrAnnotateError, withdraw: String },
+    MaybeInPlace { cause: ClusterAccessError, withdraw: String },
 }
 
 #[derive(Debug, thiserror::Error)]
-enum WatchOrAnnotateError {
+enum ClusterAccessError {
     #[error("timed out waiting for the operator")]
     TimedOut,
     #[error("failed to watch the EtcdCluster")]
@@ -181,7 +181,7 @@ impl RestoreRequest<'_> {
     }
 
     /// Returns the next state of the cluster, or `None` if it was deleted.
-    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, WatchOrAnnotateError> {
+    async fn next_cluster_update(&mut self) -> Result<Option<EtcdCluster>, ClusterAccessError> {
         loop {
             let next = self.changes.next();
             let change = match self.deadline {
@@ -204,14 +204,14 @@ impl RestoreRequest<'_> {
         &mut self,
         cluster: &EtcdCluster,
         value: Option<&str>,
-    ) -> Result<bool, WatchOrAnnotateError> {
+    ) -> Result<bool, ClusterAccessError> {
         let written = annotate_if_unchanged(&self.api, cluster, RESTORE_ANNOTATION, value).await;
         written.map_err(|error| Annotate(error.into()))
     }
 
     /// Converts a failed write of the restore annotation into an error for the user. A 4xx response proves that the
     /// write was not applied. After any other failure, the error warns that the restore request may be in place anyway.
-    fn classify_submit_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
+    fn classify_submit_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
         if let Annotate(error) = &cause
             && matches!(&**error, kube::Error::Api(status) if status.code < 500)
         {
@@ -220,7 +220,7 @@ impl RestoreRequest<'_> {
         RestoreRequestError::MaybeInPlace { cause, withdraw: self.withdraw.clone() }
     }
 
-    fn request_still_in_place_error(&self, cause: WatchOrAnnotateError) -> RestoreRequestError {
+    fn request_still_in_place_error(&self, cause: ClusterAccessError) -> RestoreRequestError {
         RestoreRequestError::StillInPlace { cause, withdraw: self.withdraw.clone() }
     }
 }

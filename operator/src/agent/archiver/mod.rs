@@ -51,7 +51,7 @@ const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
 /// The number of consecutive failed connections after which the archiver assumes that the whole cluster is down.
 /// Restarting a single member causes fewer failures than this.
-const CONNECTION_FAILURES_INDICATING_OUTAGE: u32 = 2;
+const OUTAGE_FAILURE_THRESHOLD: u32 = 2;
 
 /// Archives every write until `context.stop` completes.
 pub(super) async fn run_archiver(
@@ -203,13 +203,13 @@ impl LogArchiver<'_> {
         Ok(())
     }
 
-    /// Counts a failed connection to etcd. After [`CONNECTION_FAILURES_INDICATING_OUTAGE`] failures in a row, publishes
+    /// Counts a failed connection to etcd. After [`OUTAGE_FAILURE_THRESHOLD`] failures in a row, publishes
     /// the highest backed-up revision as a metric.
     ///
     /// If quorum is lost, the metric tells the operator whether the backups or a surviving member have newer data.
     fn record_connection_failure(&mut self) {
         self.failures += 1;
-        if self.failures == CONNECTION_FAILURES_INDICATING_OUTAGE {
+        if self.failures == OUTAGE_FAILURE_THRESHOLD {
             let (store, job, health) =
                 (Arc::clone(&self.store), self.job.clone(), self.health.clone());
             tokio::spawn(async move {

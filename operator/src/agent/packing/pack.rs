@@ -70,22 +70,22 @@ impl CompressingEncryptor {
         if let Some(compressor) = &mut self.compressor {
             compressor.write_all(chunk)?;
             let compressed = mem::take(compressor.get_mut());
-            self.write_to_encryptor_or_buffer(&compressed)?;
+            self.write_encrypted_if_enabled(&compressed)?;
         } else {
-            self.write_to_encryptor_or_buffer(chunk)?;
+            self.write_encrypted_if_enabled(chunk)?;
         }
         Ok(self.packed.take())
     }
 
     pub(in super::super) fn finish(mut self) -> io::Result<Vec<u8>> {
         if let Some(compressor) = self.compressor.take() {
-            self.write_to_encryptor_or_buffer(&compressor.finish()?)?;
+            self.write_encrypted_if_enabled(&compressor.finish()?)?;
         }
         self.encryptor.map(StreamWriter::finish).transpose()?;
         Ok(self.packed.take())
     }
 
-    fn write_to_encryptor_or_buffer(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write_encrypted_if_enabled(&mut self, bytes: &[u8]) -> io::Result<()> {
         match &mut self.encryptor {
             Some(encryptor) => encryptor.write_all(bytes),
             None => self.packed.write_all(bytes),

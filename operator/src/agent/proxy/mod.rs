@@ -146,7 +146,7 @@ impl ProxyConnector {
     async fn connect(self, destination: Uri) -> Result<StoreConnection, BoxError> {
         let Some(via) = self.proxies.0.intercept(&destination) else {
             let stream = self.tcp.oneshot(destination).await?;
-            return Ok(StoreConnection::from_direct_or_tunneled_stream(stream.into()));
+            return Ok(StoreConnection::without_proxy_forwarding(stream.into()));
         };
         let proxy = via.uri().clone();
         let connected = self.connect_via_proxy(&via, destination).await;
@@ -165,7 +165,7 @@ impl ProxyConnector {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
             let stream = socks.oneshot(destination).await?;
-            return Ok(StoreConnection::from_direct_or_tunneled_stream(stream.into()));
+            return Ok(StoreConnection::without_proxy_forwarding(stream.into()));
         }
         if destination.scheme() == Some(&Scheme::HTTP) {
             let stream = self.tls.oneshot(proxy).await?;
@@ -175,7 +175,7 @@ impl ProxyConnector {
         if let Some(authorization) = via.basic_auth() {
             tunnel = tunnel.with_auth(authorization.clone());
         }
-        Ok(StoreConnection::from_direct_or_tunneled_stream(tunnel.oneshot(destination).await?))
+        Ok(StoreConnection::without_proxy_forwarding(tunnel.oneshot(destination).await?))
     }
 }
 
@@ -200,7 +200,7 @@ pub(super) struct StoreConnection {
 }
 
 impl StoreConnection {
-    fn from_direct_or_tunneled_stream(stream: MaybeTlsStream) -> Self {
+    fn without_proxy_forwarding(stream: MaybeTlsStream) -> Self {
         Self { stream, is_forwarded: false }
     }
 

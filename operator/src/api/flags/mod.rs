@@ -53,15 +53,15 @@ const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because with this
     spec.options.compactHashCheck to detect corruption";
 
 #[derive(Clone, Copy)]
-enum NameInEtcd35 {
+enum Etcd35FlagName {
     Same,
     /// In etcd 3.5, the flag's name has the prefix `experimental-`.
     Experimental,
     Renamed(&'static str),
 }
-use NameInEtcd35::{Experimental, Renamed, Same};
+use Etcd35FlagName::{Experimental, Renamed, Same};
 
-const SUPPORTED_FLAGS: [(&str, FlagType, NameInEtcd35); 41] = [
+const SUPPORTED_FLAGS: [(&str, FlagType, Etcd35FlagName); 41] = [
     ("auth-token", TokenProvider, Same),
     ("auth-token-ttl", Number, Same),
     ("backend-batch-interval", Duration, Same),
@@ -131,7 +131,7 @@ fn normalize_flag_name(name: &str) -> &str {
     name.strip_prefix("experimental-").unwrap_or(name)
 }
 
-fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, NameInEtcd35)> {
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagType, Etcd35FlagName)> {
     let name = normalize_flag_name(name);
     SUPPORTED_FLAGS.iter().find(|(known, _, legacy)| {
         *known == name || matches!(legacy, Renamed(old) if normalize_flag_name(old) == name)
