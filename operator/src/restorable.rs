@@ -5,7 +5,7 @@
 
 use std::ops::RangeInclusive;
 
-/// The etcd revisions held by a cluster's backups and volumes, all taken with no quorum recovery in between.
+/// The etcd revisions in a cluster's backups and volumes. They must not span a quorum recovery, which reuses revisions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BackupAndVolumeRevisions {
     /// The revisions of full backups whose snapshot is in the store.

@@ -15,8 +15,8 @@ pub struct MemberAnnotation {
     pub cluster: String,
     /// The member ID in hexadecimal, which is also the name of the data directory.
     pub member: String,
-    /// The UID of the PVC on which the operator wrote this annotation. If the annotation appears on a PVC with another
-    /// UID, that PVC is a copy, and may hold data from a different time.
+    /// The UID of the PVC that the operator annotated. Used to detect a copied PVC, which has the same annotation but a
+    /// new UID. A copy may hold data from a different time.
     pub claim: String,
     /// The etcd version that the member ran.
     pub version: String,

@@ -28,7 +28,7 @@ const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
-/// The prefix of the config file comment that records the UID of the member's pod from before a quorum recovery.
+/// The prefix of the comment line in which [`with_previous_pod_uid`] records a pod's UID in an etcd config file.
 const PREVIOUS_POD_UID_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
@@ -113,10 +113,10 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Records `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment in each config file.
+/// Appends `pod_uid`, the UID of the member's current pod, as a comment to each config file.
 ///
-/// The operator later compares this UID with the current pod's, to see whether the pod was recreated after the file was
-/// written. It cannot ask etcd, because the member serves no requests.
+/// During a quorum recovery, the operator must know whether the pod was recreated after the file was written. The
+/// member serves no requests at that time, so the operator compares pod UIDs instead.
 #[must_use]
 pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,
@@ -186,8 +186,8 @@ const MEMBER_IDENTITY_KEYS: [&str; 6] = [
     "initial-cluster-token",
 ];
 
-/// Returns the newly rendered config `files`, with their etcd settings reverted to those in the deployed (`live`)
-/// files. Used while a rollout is postponed, because the new settings may not work with the old pod template.
+/// Returns the new config `files`, but with the etcd settings of the currently deployed (`live`) files. Used while a
+/// rollout is postponed, because the new settings may not work with the old pod template.
 #[must_use]
 pub fn with_live_settings(
     files: BTreeMap<String, String>,

@@ -51,9 +51,9 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that records which profile of default etcd settings (`EtcdOptionDefaults`) a cluster was created
-/// with. The PVCs have it for every profile. The StatefulSet and ConfigMap omit it if the cluster uses etcd's own
-/// defaults.
+/// The annotation that records which default etcd settings (`EtcdOptionDefaults`) a cluster was created with.
+///
+/// It is always set on the PVCs. It is set on the StatefulSet and ConfigMap only if the defaults are not etcd's own.
 pub(crate) const ETCD_DEFAULTS_PROFILE_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";

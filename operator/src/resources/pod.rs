@@ -354,8 +354,8 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 /// The assumed defragmentation throughput of a slow disk.
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
-/// Returns the liveness probe's `failureThreshold`. A member does not respond during defragmentation, so the threshold
-/// allows twice the time needed to defragment a full database. With [`EtcdOptionDefaults::Etcd`], it is a constant.
+/// Returns the liveness probe's `failureThreshold`. Defragmentation blocks the probe, so the threshold allows twice the
+/// time needed to defragment a full database. Clusters that use etcd's own default settings get a fixed threshold.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {

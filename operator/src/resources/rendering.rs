@@ -10,7 +10,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 /// An operator never overwrites a template that has a higher version than its own. Otherwise two operator releases that
 /// run at the same time would keep overwriting each other's template and restarting members.
 pub const RENDERING_VERSION: u32 = 6;
-/// The StatefulSet and pod annotation with the rendering version.
+/// The StatefulSet and pod annotation that records [`RENDERING_VERSION`], the version of the pod template code.
 pub(crate) const RENDERING_VERSION_ANNOTATION: &str = "etcd.etcd.io/rendering";
 
 /// Returns the [`RENDERING_VERSION`] of the operator that wrote the StatefulSet, or 1 if no version is annotated.

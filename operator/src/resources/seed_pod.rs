@@ -20,16 +20,16 @@ use crate::cluster::{
     identity::{ClusterIdentity, METRICS_PORT, compute_etcd_cluster_id, data_dir},
 };
 
-/// The PVC annotation with the cluster size and pod template hash that the PVC was created for.
+/// The PVC annotation that records `spec.size` and the pod template hash at the time the PVC was created.
 pub(crate) const INITIAL_SPEC_ANNOTATION: &str = "etcd.etcd.io/first-seed";
 
 /// The annotation on the first PVC that makes a cluster bootstrap with fewer members than `spec.size`.
 ///
-/// Its value is the member count, a slash, and the spec's [`size_and_template_hash`]. So the limit no longer applies
-/// once the user changes the size or the pod template.
+/// Its value is `MEMBER_COUNT/HASH`, where `HASH` is [`size_and_template_hash`]. Editing the size or the pod template
+/// changes the hash, which cancels the limit.
 pub(crate) const INITIAL_SIZE_LIMIT_ANNOTATION: &str = "etcd.etcd.io/seed-limit";
 
-/// The annotation with the cluster ID and PVC UID that a seed pod was created for.
+/// The annotation on a seed pod (which initializes a member's volume) that records the etcd cluster ID and PVC UID.
 pub(crate) const SEED_INPUTS_ANNOTATION: &str = "etcd.etcd.io/seed-inputs";
 
 pub(crate) const SEED_MEMBER_ID_ANNOTATION: &str = "etcd.etcd.io/seed-member";
@@ -75,10 +75,10 @@ pub struct InitialCluster {
 }
 
 impl InitialCluster {
-    /// Computes the member count and cluster token for an attempt to bootstrap the cluster.
+    /// Computes the member count and `initial-cluster-token` for an attempt to bootstrap the cluster.
     ///
-    /// `initial_specs` holds each PVC's [`INITIAL_SPEC_ANNOTATION`]. `limit` is the value of
-    /// [`INITIAL_SIZE_LIMIT_ANNOTATION`], if that is set.
+    /// Both inputs come from PVC annotations. `initial_specs` identifies the spec that each PVC was created for
+    /// ([`INITIAL_SPEC_ANNOTATION`]). `limit` may lower the member count ([`INITIAL_SIZE_LIMIT_ANNOTATION`]).
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut initial_specs: impl Iterator<Item = Option<&'a str>>,

@@ -55,8 +55,8 @@ pub(crate) const RESTORED_BACKUP_NAME_ANNOTATION: &str = "etcd.etcd.io/restored"
 /// The PVC annotation with the ID of the cluster that the restored data replaces.
 pub(crate) const REPLACED_CLUSTER_ID_ANNOTATION: &str = "etcd.etcd.io/replaces-cluster";
 
-/// The PVC annotation that names an old data directory, left over from before a restore, which the next restore may
-/// delete. It is set only if that directory's data was backed up.
+/// The PVC annotation that names the data directory that a restore replaced. It is set only if that data was backed up,
+/// and it allows the next restore to delete the directory.
 pub(crate) const BACKED_UP_DATA_DIR_ANNOTATION: &str = "etcd.etcd.io/backed-up-data";
 
 /// The PVC annotation with the name of the backup that is being written to the volume.
@@ -85,8 +85,8 @@ pub(crate) fn restore_completed_patch(
     annotation_patch(uid, resource_version, annotations)
 }
 
-/// The value of [`RESTORED_BACKUP_NAME_ANNOTATION`] that marks the restored data as discarded. No backup has this
-/// name, so no later restore mistakes the data for its own.
+/// Replaces the backup name in [`RESTORED_BACKUP_NAME_ANNOTATION`] when the restored data is discarded. No backup can
+/// have this name, so a later restore never reuses the data.
 pub(crate) const DISCARDED_RESTORE_MARKER: &str = "@withdrawn";
 
 /// Returns the patch that marks a PVC's restored data as discarded. A later restore must then write its backup again.
@@ -121,17 +121,17 @@ pub(crate) fn adopt_claim_patch(
 /// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
-/// The annotation that allows the operator to replace a PVC in order to change its StorageClass or size. Its value is
-/// the EtcdCluster's UID.
+/// The annotation that allows the operator to replace a PVC to change its StorageClass or size. Its value is the
+/// EtcdCluster's UID.
 ///
-/// The operator sets it once the PVCs match the spec, so only later spec edits cause a replacement. This protects PVCs
-/// that were adopted from a deleted cluster, or that differ because an earlier release rejected a spec edit.
+/// The operator sets it only once the PVCs match the spec. So PVCs that differed from the start are not replaced, such
+/// as those adopted from a deleted cluster, or those whose spec edit an earlier release rejected.
 pub const PVC_REPLACEMENT_ALLOWED_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
-/// The PVC annotation with the StorageClass and size that the operator requested when it created the PVC.
+/// The PVC annotation that records the StorageClass and size that the operator originally requested.
 ///
-/// An admission webhook may change those values, so that the PVC differs from the spec. The annotation tells the
-/// operator not to replace such a PVC: the webhook would change the replacement too.
+/// It lets the operator recognize a PVC that differs from the spec only because an admission webhook changed it.
+/// Replacing that PVC would be pointless, because the webhook would change the new one too.
 pub(crate) const REQUESTED_STORAGE_ANNOTATION: &str = "etcd.etcd.io/created-for";
 
 /// Formats a requested StorageClass and size as the value of [`REQUESTED_STORAGE_ANNOTATION`].
@@ -232,8 +232,8 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     }
 }
 
-/// Renders a server-side apply patch that sets a PVC's owner and records which `member` has its data there. The owner,
-/// if any, is the EtcdCluster and not the StatefulSet, so deleting the StatefulSet by hand does not delete the data.
+/// Renders a server-side apply patch that sets a PVC's owner and records which `member` stores its data there. The
+/// StatefulSet is never the owner (only the EtcdCluster can be), so deleting the StatefulSet keeps the data.
 #[must_use]
 pub fn claim_ownership_patch(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});

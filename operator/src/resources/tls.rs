@@ -224,8 +224,8 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
     Some((client.ok()?, active))
 }
 
-/// The base name of the Secret keys `json.crt` and `json.key`. They hold a client certificate without a common name,
-/// for clients that log in with a password, as clients of etcd's JSON gateway must.
+/// The base name of the Secret keys `json.crt` and `json.key`, which hold a client certificate without a common name.
+/// It is for clients that log in with a password, such as all clients of etcd's JSON gateway.
 const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.

@@ -36,8 +36,8 @@ const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// How long the operator waits before it assumes that all clients trust a new CA. The period is longer than a client
-/// certificate's lifetime. So every client has had to reload its TLS files, which include the new CA.
+/// How long until all clients are assumed to trust a new CA. Every client certificate expires within this period. That
+/// forces each client to reload its TLS files, which include the new CA.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -197,8 +197,8 @@ impl CertKeyPair {
         is_chain_signed_by(&self.certificate, authority)
     }
 
-    /// Whether the certificate needs no renewal: `authority` signed it, its key is not Ed25519, and it does not expire
-    /// soon.
+    /// Whether the certificate can be kept. It must be renewed if it expires soon, has a legacy Ed25519 key, or was
+    /// signed by a CA other than `authority`.
     pub(super) fn is_up_to_date(&self, authority: &Self, now: Timestamp) -> Result<bool, TlsError> {
         let left = expiry_time(&self.certificate)?.duration_since(now);
         Ok(left >= LEAF_RENEW_BEFORE

@@ -157,7 +157,11 @@ pub(super) fn first_name_covered_by_cert(
                  common name. Reissue it with the SAN {expected}"
             )));
         }
-        let why = format!("it is valid for {}, but clients connect to {expected}", has.join(", "));
+        let why = format!(
+            "it is valid for {}, but clients connect to {expected}. Reissue it \
+             with that name as a SAN",
+            has.join(", ")
+        );
         return Err(TlsError::Unsound(why));
     };
     ServerName::try_from(name.clone()).map_err(|_| TlsError::Name(name.clone()))
@@ -199,8 +203,8 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
     inspect_leaf(certificate, collect_alt_names)
 }
 
-/// The maximum number of certificates in a chain whose signatures are checked. Each is checked against every CA, and
-/// users control both lists. Without a limit, they could cause quadratic work.
+/// The maximum number of certificates to check in a chain. Each certificate is checked against every CA, so without a
+/// limit, a user could cause quadratic work by supplying a long chain and many CAs.
 const MAX_CHECKED_CHAIN_LENGTH: usize = 16;
 
 pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {

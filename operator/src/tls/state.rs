@@ -11,7 +11,7 @@ use super::{ExternalMemberAccess, TlsClient};
 pub struct Certificates {
     /// The operator's TLS client for connecting to members.
     pub client: Option<TlsClient>,
-    /// The ID of the CA bundle with which members should verify client certificates, where those are required.
+    /// The ID of the CA bundle that members should use to verify client certificates.
     pub accepted: Option<String>,
     /// Certificate details for the cluster's status. `None` if TLS is not used.
     pub state: Option<CertificatesState>,

@@ -1,8 +1,8 @@
-//! Prevents a spec edit from making client certificates optional while the cluster has EtcdUsers. Those users log in by
-//! certificate only, so the edit would lock them out.
+//! Keeps client certificates required while the cluster has EtcdUsers, even if a spec edit makes them optional.
+//! EtcdUsers log in by certificate only, so the edit would lock them out.
 //!
-//! After a restart, the operator does not yet know whether EtcdUsers exist, so it defers such an edit until it has
-//! listed them. A rollout that began before the restart continues.
+//! After the operator restarts, it postpones such an edit until it has listed the EtcdUsers. If the edit was already
+//! being rolled out before the restart, the rollout continues.
 
 use std::sync::Arc;
 
@@ -28,9 +28,9 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
-        None => "the change to spec.tls is on hold until the operator has listed the EtcdUsers, \
-         because the change could lock them out. If this message persists, install the CRDs and \
-         the ClusterRole of this operator release"
+        None => "the change to spec.tls is on hold, because it could lock out EtcdUsers. The \
+             operator has not yet been able to list the EtcdUsers. If this message persists, \
+             install the CRDs and the ClusterRole of this operator release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();
@@ -48,8 +48,8 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             };
             let names = names.join(", ");
             format!(
-                "{noun} {names} {verb} by certificate only, so client certificates stay \
-                 required. To make them optional in spec.tls, first delete the {noun}"
+                "{noun} {names} {verb} by certificate only, so client certificates stay required \
+                 despite the change to spec.tls. To apply that change, first delete the {noun}"
             )
         }
     };

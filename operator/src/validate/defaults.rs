@@ -21,8 +21,8 @@ use crate::{
     },
 };
 
-/// The value of a PVC's `etcd.etcd.io/defaults` annotation that means "use etcd's built-in default settings". An
-/// explicit value distinguishes such a PVC from one that an earlier operator release created without the annotation.
+/// The value of a PVC's `etcd.etcd.io/defaults` annotation if the cluster uses etcd's own default settings. The
+/// annotation cannot simply be omitted, because that would look like a PVC from an earlier operator release.
 const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
@@ -140,10 +140,9 @@ fn is_joining_external_cluster(cluster: &EtcdCluster) -> bool {
 
 /// Returns the volume size in bytes from which etcd's backend quota is computed.
 ///
-/// Normally uses the largest existing volume. Raising `spec.storage.size` thus has no effect until a volume has grown.
-///
-/// Uses the smallest volume while volumes are being replaced (`is_replacing`). etcd then raises its NOSPACE alarm
-/// before that volume is full.
+/// - Normally, this is the largest existing volume. So the quota rises only after a volume has actually grown.
+/// - While volumes are being replaced (`is_replacing`), it is the smallest one. So etcd raises its NOSPACE alarm
+///   before any volume is full.
 fn volume_bytes_for_quota(desired: &Desired, live: &LiveObjects, is_replacing: bool) -> i128 {
     let requested = quantity::to_whole_units(&desired.storage_size).unwrap_or_default();
     let sizes = live.claims.values().filter_map(|claim| {

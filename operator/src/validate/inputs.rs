@@ -19,7 +19,7 @@ pub(crate) struct CurrentMemberConfig {
     pub(crate) peers: Option<PeerConnections>,
     /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
-    /// The etcd version and image that override the spec's while the cluster is being repaired.
+    /// The etcd version and image that members keep during a repair, even if the spec asks for others.
     pub(crate) held: Option<EtcdRelease>,
 }
 

@@ -43,8 +43,8 @@ pub(crate) struct LastValidSpec<'a> {
 }
 
 impl LastValidSpec<'_> {
-    /// Copies the last valid spec into `desired`, to be saved in a StatefulSet annotation. If the operator is not using
-    /// the current spec, also copies the reason.
+    /// Adds two things to `desired`: the last valid spec, to be saved in a StatefulSet annotation, and the reason why
+    /// the current spec is not used, if there is one.
     pub(super) fn attach_spec_and_fallback_reason(&self, mut desired: Desired) -> Desired {
         desired.refused = self.why.clone().or(desired.refused);
         desired.followed.clone_from(&self.note);
@@ -93,10 +93,10 @@ pub(crate) fn resolve_valid_spec<'a>(
     })
 }
 
-/// Checks the spec against the validation rules that were added in later operator releases.
+/// Checks the spec against the validation rules that earlier operator releases did not have.
 ///
-/// A running cluster may predate a rule that it violates. Rejecting its spec after an operator upgrade would stop all
-/// repairs. So errors that `last_valid_spec` also has are ignored.
+/// Ignores errors that `last_valid_spec` also has. Otherwise an operator upgrade could make the spec of a running
+/// cluster invalid, and the operator would stop repairing that cluster.
 pub(super) fn check_newer_validation_rules(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
@@ -116,9 +116,9 @@ pub(super) fn check_newer_validation_rules(
     if found.is_empty() { Ok(()) } else { Err(InvalidSpec::Fields(SpecError::join(&found))) }
 }
 
-/// Returns all violations of the validation rules that were added in later operator releases.
+/// Returns all violations of the validation rules that earlier operator releases did not have.
 ///
-/// The list has no length limit, because it is compared with the last valid spec's list to find new errors.
+/// The list is never truncated, because the caller compares the lists of two specs to find new errors.
 fn violations_of_newer_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
     let windows = spec.maintenance.iter().flat_map(Maintenance::warnings_for_impossible_schedules);
     let windows = windows.map(|it| SpecError::new("spec.maintenance", &it));
@@ -129,8 +129,8 @@ fn violations_of_newer_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
 
 /// Returns a copy of `last_valid` that uses the backup encryption settings of the `current` spec.
 ///
-/// Returns `None` if there are no settings that can be applied safely. For example, `current` may have an error that
-/// affects backups, or the copy may be invalid.
+/// Returns `None` if `current` has no encryption settings or has a backup-related error, if `last_valid` has no
+/// backups, or if the copy would be invalid.
 fn with_current_encryption(
     current: &EtcdClusterSpec,
     last_valid: &EtcdCluster,
@@ -143,8 +143,8 @@ fn with_current_encryption(
     validate_without_template_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups in `last_valid` if they would lack the encryption that the invalid `current` spec asks for. Returns
-/// whether backups were suspended.
+/// Suspends backups in the fallback spec `last_valid` if `current` asks for encryption and `last_valid` does not.
+/// Returns whether backups were suspended.
 ///
 /// Unencrypted backups could leak secrets that the user believes to be protected.
 fn suspend_unencrypted_backups(
@@ -169,8 +169,8 @@ pub(crate) struct SpecForBackups<'a> {
 
 /// Returns the spec to use for backups, and whether expired backups may be deleted.
 ///
-/// Backups use the last valid spec. Deletion is disabled if there is none, or if the current spec has an error that
-/// affects backups.
+/// Backups use the last valid spec. Expired backups are deleted only if such a spec exists and the current spec has no
+/// backup-related error.
 pub(crate) fn spec_for_backups<'a>(
     cluster: &'a EtcdCluster,
     set: Option<&StatefulSet>,
@@ -185,10 +185,10 @@ pub(crate) fn spec_for_backups<'a>(
     SpecForBackups { cluster: followed.cluster, may_prune }
 }
 
-/// Returns a copy of an invalid `cluster` that is safe to take backups with.
+/// Returns a copy of `cluster` in which invalid store or pod template settings cannot reach a backup pod.
 ///
-/// Backups normally fall back to the last valid spec, which is stored on the StatefulSet. This copy keeps backups
-/// working if the StatefulSet is lost.
+/// Used if the spec is invalid and there is no last valid spec to fall back to, for example because the StatefulSet
+/// that stored it was deleted.
 fn sanitize_cluster_for_backups(cluster: &EtcdCluster) -> EtcdCluster {
     let mut copy = cluster.clone();
     // The errors in `spec.refused` keep backup pods from using an invalid store.
@@ -234,7 +234,7 @@ fn restore_pruned_fields(
     }
 }
 
-/// Whether the API server has dropped fields from `cluster` because the first operator release's CRD is installed.
+/// Whether the API server has dropped fields from `cluster` because an outdated CRD (the first release's) is installed.
 pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
     let status = cluster.status.as_ref();
     // The operator always sets these two fields together, but the first CRD lacks `status.retentionPolicy`.
@@ -249,8 +249,9 @@ fn pruned_fields_message(lost: &[String]) -> String {
         ""
     };
     format!(
-        "an older CRD pruned {} from the spec. The cluster keeps the previous settings. Install \
-         the current CRD, then add the pruned fields to the spec again{off}",
+        "the API server dropped {} from the spec, because an older CRD was installed. The \
+         cluster keeps the previous settings. Install the current CRD, then add the pruned \
+         fields to the spec again{off}",
         fields.join(" and ")
     )
 }

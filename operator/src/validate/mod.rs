@@ -55,7 +55,7 @@ pub enum InvalidSpec {
     Version(#[from] ParseVersionError),
     /// The image tag and `spec.version` name different versions.
     #[error(
-        "spec.image has the tag {tag:?} and spec.version is {version}: leave the tag out, or \
+        "spec.image has the tag {tag:?} but spec.version is {version}: leave the tag out, or \
          make it match spec.version"
     )]
     ImageTag { tag: String, version: EtcdVersion },
@@ -280,10 +280,10 @@ pub(crate) fn image_repository(image: &str) -> &str {
     end.map_or(image, |end| &image[..name + end])
 }
 
-/// Returns the image for etcd version `member_version`, normally `image` with the tag `v{member_version}`.
+/// Returns the image that runs etcd `member_version`: the repository of `image`, tagged `v{member_version}`.
 ///
-/// For `spec_version`, a tag or digest that `image` already has is kept. The user's registry may have its own tag
-/// format.
+/// If `member_version` equals `spec_version` and `image` already has a tag or digest, returns `image` unchanged. The
+/// user's registry may have its own tag format.
 fn image_for_version(
     image: &str,
     spec_version: EtcdVersion,

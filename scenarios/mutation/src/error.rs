@@ -34,8 +34,8 @@ pub enum Error {
     )]
     NoMutantReached,
     #[error(
-        "the command `{0}` was killed, so its result is unknown. Rerun `mutation stage` with a lower \
-         --jobs"
+        "the command `{0}` was killed, so its result is unknown. It may have run out of memory. \
+         Rerun `mutation stage` with a lower --jobs"
     )]
     Killed(String),
 }

@@ -27,7 +27,7 @@ enum Command {
     /// Rewrites source files IN PLACE so that the MUTANT environment variable activates one mutant. Use a temporary
     /// clone
     Instrument {
-        /// The crate's root file (lib.rs or main.rs), to which the module that selects the active mutant is appended
+        /// The crate's root file (lib.rs or main.rs). The code that activates a mutant is appended to this file
         #[arg(long)]
         crate_root: PathBuf,
         /// The number of mutants to sample at random

@@ -27,8 +27,8 @@ pub struct MutationResults {
 #[derive(Debug, Deserialize, Serialize)]
 pub struct StageResult {
     pub name: String,
-    /// The IDs of the mutants that would take effect in these tests. For example, a mutant that forces a condition to
-    /// `true` is listed if the condition was `false` at least once.
+    /// The IDs of the mutants that these tests can detect at all: the mutated condition was evaluated, and the mutant
+    /// would have changed its value at least once.
     pub reached: BTreeSet<usize>,
     /// For each caught mutant, the command that failed.
     pub caught: BTreeMap<usize, String>,
@@ -58,8 +58,8 @@ impl MutationResults {
         match caught {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
             None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
-            None => "survived, because the mutation never took effect. The condition was not evaluated, \
-                or already had the forced value"
+            None => "survived, because the mutation never took effect. The tests never reached \
+                 this condition, or the mutation never changed its value"
                 .to_owned(),
         }
     }

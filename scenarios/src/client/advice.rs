@@ -20,8 +20,8 @@ impl User {
         Ok(())
     }
 
-    /// Returns the command that the simulated user should run now, if any, and records it as run. The commands come
-    /// from recommendations in the EtcdCluster's status.
+    /// Returns a command that the EtcdCluster's status recommends, if it is time for the simulated user to run one.
+    /// Marks the command as run.
     pub(crate) fn take_due_recommended_command(
         &self,
         resource: &ObservedCluster,

@@ -29,7 +29,7 @@ impl User {
         Ok(())
     }
 
-    /// Sets the approval annotation that `remember_requested_approval` remembered, even if it is outdated by now.
+    /// Sets the approval annotation that `remember_requested_approval` saved earlier, even if it is now outdated.
     pub(crate) async fn apply_saved_approval(&self, cluster: &str) -> WorldResult {
         // The parser rejects a scenario that has not saved an approval first.
         let Some((key, value)) = self.saved_approval.lock().clone() else { return Ok(()) };
@@ -40,7 +40,8 @@ impl User {
         let found = self.clusters_api().get(cluster).await.context("read the EtcdCluster")?;
         find_requested_approval_annotation(&found.data["status"]).ok_or_else(|| {
             WorldOperationError::Kubernetes {
-                doing: "find an approval request in the status".to_owned(),
+                doing: "find the operator's approval request in the EtcdCluster's status"
+                    .to_owned(),
                 why: "no condition message contains a `kubectl annotate` command".to_owned(),
             }
         })

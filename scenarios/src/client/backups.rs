@@ -185,8 +185,8 @@ impl User {
             let found = found.as_deref().unwrap_or("nothing").to_owned();
             let expected = expected.as_deref().unwrap_or("nothing");
             format!(
-                "the data does not match the backup: expected {expected} in key \
-                 {BACKUP_MARKER_KEY} (written just before the backup), but found {found}"
+                "the data does not match the backup. The test wrote {expected} to key \
+                 {BACKUP_MARKER_KEY} just before the backup, but now finds {found}"
             )
         }))
     }

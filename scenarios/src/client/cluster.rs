@@ -20,10 +20,9 @@ pub struct Cluster {
     pub volumes: VolumeRetention,
     /// Whether clients use TLS from the start.
     pub tls: bool,
-    /// Whether the operator derives etcd's backend quota from the volume size.
+    /// Whether the spec leaves etcd's backend quota unset, so that the operator derives it from the volume size.
     ///
-    /// If false, the spec sets a quota of 1 GiB. Scenarios that write more than 512 MiB or join an external cluster get
-    /// 2 GiB instead.
+    /// If false, the spec sets the quota to 1 GiB (2 GiB if the scenario writes over 512 MiB or joins another cluster).
     pub quota_follows: bool,
 }
 

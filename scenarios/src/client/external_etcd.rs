@@ -62,10 +62,10 @@ impl User {
         self.approve_operator_request(cluster).await
     }
 
-    /// Prepares the etcd members that the operator does not manage for the action that `annotation` approves.
+    /// Does what a user must do to the unmanaged (external) etcd members before setting the approval `annotation`.
     ///
-    /// - Removal of these members: orphans their pods, so that nothing recreates the pods.
-    /// - Quorum recovery or restore: deletes their pods.
+    /// - Before approving their removal: orphans their pods, so that their StatefulSet cannot recreate them.
+    /// - Before approving a quorum recovery or a restore: deletes their pods.
     pub(crate) async fn prepare_external_members_for_approval(
         &self,
         annotation: &str,
@@ -124,7 +124,7 @@ impl User {
             sleep(Duration::from_secs(1)).await;
         }
         Err(WorldOperationError::Kubernetes {
-            doing: "confirm that the external members became voters".to_owned(),
+            doing: "confirm that the manually added etcd members became voters".to_owned(),
             why: format!(
                 "status.members still does not list all of them as voters after \
                  {EXTERNAL_VOTERS_LISTED_TIMEOUT:?}"

@@ -121,7 +121,7 @@ impl User {
         let names = [format!("*.{host}"), host];
         let issue = |ca: &CertKeyPair, names: &[String]| {
             let issued = ca.issue_server_certificate(names, self.now());
-            issued.context("issue a certificate for the external cluster")
+            issued.context("issue a certificate for the external etcd cluster")
         };
         let (server, peer) = (issue(client_ca, &names)?, issue(peer_ca, &names)?);
         let client = issue(client_ca, &[])?;
@@ -190,7 +190,7 @@ impl User {
     async fn apply_secret(&self, name: &str, data: Value) -> WorldResult {
         let secrets = self.namespaced_dynamic_api(SECRETS);
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data});
-        let doing = "write a Secret of the external cluster";
+        let doing = "write a Secret with credentials for the external etcd cluster";
         super::backups::create_if_absent(&secrets, secret.clone(), doing).await?;
         let patched = secrets.patch(name, &PatchParams::default(), &Patch::Merge(secret)).await;
         patched.map(drop).context(doing)

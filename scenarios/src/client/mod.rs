@@ -58,9 +58,8 @@ pub use runner_support::LeftoverObjects;
 use self::{endpoint::EtcdEndpointConnector, members::MemberClients};
 use crate::oracles::advice::RecommendedCommandScheduler;
 
-/// Names that identify the PVCs which do not belong to the cluster under test. Used by the cleanup after a run.
-///
-/// One name is the backup PVC's. The other is that of the etcd StatefulSet that the operator does not manage.
+/// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
+/// etcd members that the operator does not manage.
 pub(crate) const NON_CLUSTER_PVC_OWNER_NAMES: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
@@ -87,7 +86,7 @@ pub struct User {
     etcd_user_secret: Mutex<Option<String>>,
     /// The `spec.bootstrap` that the cluster was created with. Kept so that the original manifest can be reapplied.
     original_bootstrap: Mutex<Option<serde_json::Value>>,
-    /// Whether the simulated user has created a Service that selects pods by label. It must select only etcd members.
+    /// Whether the simulated user has created its own Service, which is meant to select only etcd members by label.
     has_label_service: Mutex<bool>,
     /// Whether the scenario writes so much data that etcd's backend quota must be raised from 1 GiB to 2 GiB.
     pub(crate) writes_much: Mutex<bool>,

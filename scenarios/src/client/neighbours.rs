@@ -1,7 +1,7 @@
-//! Creates *neighbours*: faulty EtcdClusters of another tenant, which share the operator with the scenario's cluster.
+//! Creates faulty EtcdClusters in another namespace (*neighbours*), to test that they cannot harm the main cluster.
 //!
-//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only in the `sim` world, and dial
-//! only simulated hosts. Creating a neighbour that already exists changes nothing.
+//! Invariants: a correct operator starts no pod for a neighbour. Neighbours exist only with `--world sim`, and connect
+//! only to simulated hosts. Creating the same neighbour twice changes nothing.
 
 use std::{io, sync::Arc};
 
@@ -17,8 +17,8 @@ const HANGING_HOST: &str = "hanging.test";
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 
-/// The nesting depth of a deliberately deep spec. A single EtcdCluster with this spec stays within serde_json's limit
-/// of 128 levels, but a list response that contains it does not.
+/// The nesting depth of a spec that is meant to break JSON parsing. serde_json allows 128 levels. That is enough to
+/// parse this EtcdCluster alone, but not inside a list response.
 const DEEP_SPEC_LEVELS: usize = 125;
 
 impl User {

@@ -128,7 +128,7 @@ pub(super) async fn force_apply(
     let mut before = clusters.get(name).await.context("read the EtcdCluster")?;
     let options = DeleteParams::background();
     let deleted = delete_and_finalize(clusters.clone(), name, &options).await;
-    deleted.context("delete the EtcdCluster after its manifest was rejected")?;
+    deleted.context("delete the EtcdCluster to recreate it, as `kubectl apply --force` does")?;
     let created = match apply(manifest).await {
         Err(Error::Api(status)) if is_immutable_field_error(&status) => {
             before.metadata = kube::api::ObjectMeta {

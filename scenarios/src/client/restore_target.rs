@@ -104,7 +104,7 @@ impl User {
         Ok(())
     }
 
-    /// Checks that continuous backup has archived the recorded recovery point. If not, returns what is still missing.
+    /// Checks that continuous backup has archived the state that `record_restore_target` saved. Describes any gap.
     pub(crate) async fn check_recovery_point_archived(
         &self,
         cluster: &str,
@@ -125,18 +125,18 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not cover the time of the restore target, {then}. The \
-                 value of status.backup.continuous is {status}"
+                "continuous backup does not reach back to {then}, the time that the scenario \
+                 will restore to. The value of status.backup.continuous is {status}"
             )));
         }
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
-            "the restore target is so recent that continuous backup may not have archived it yet"
+            "still waiting for continuous backup to archive the writes up to the restore target"
                 .to_owned()
         }))
     }
 
-    /// Deletes all keys and compacts the history, then requests a restore to the recorded target.
+    /// Deletes all keys, compacts etcd, and requests a restore to the revision that `record_restore_target` saved.
     pub(crate) async fn wipe_and_restore(&self, cluster: &Cluster) -> WorldResult {
         let Some(revision) = self.restore_target.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
@@ -198,7 +198,8 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}. At the restore target, its value was {was}"
+                    "key {key} is {is}. When the scenario recorded the state to restore, the \
+                     value was {was}"
                 )));
             }
         }
@@ -207,14 +208,14 @@ impl User {
         {
             let key = String::from_utf8_lossy(key);
             return Ok(Some(format!(
-                "key {key} still exists after the restore, although it was created after the \
-                 restore target"
+                "key {key} still exists after the restore, although it did not exist at the \
+                 point in time that was restored"
             )));
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but at the restore \
-                 target the TTL was {LEASE_TTL_SECS} s"
+                "the lease of key {LEASED_KEY} has a TTL of {granted} s instead of its original \
+                 {LEASE_TTL_SECS} s"
             )
         }))
     }

@@ -167,7 +167,7 @@ impl User {
         kubernetes.with_api_server_state(|api| api.create_delete_counts().clone())
     }
 
-    /// Returns how often the operator's calls hit each case that fuzzing should cover, such as a stale read.
+    /// Returns fuzzing coverage counters: how often the operator's API calls met each special case, like a stale read.
     pub(crate) fn coverage_target_hit_counts(&self) -> BTreeMap<String, u64> {
         self.world.wire().map(|it| it.coverage_counts()).unwrap_or_default()
     }

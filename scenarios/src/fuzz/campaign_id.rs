@@ -33,6 +33,8 @@ impl FromStr for Shard {
             let (index, of) = (index.parse::<u64>().ok()?, of.parse::<u64>().ok()?);
             (1..=of).contains(&index).then(|| Self { index: index - 1, of })
         });
-        parts.ok_or_else(|| format!("`{text}` is not a valid shard. Write I/N, such as 3/8"))
+        parts.ok_or_else(|| {
+            format!("`{text}` is not a valid shard. Write I/N, such as 3/8 for shard 3 of 8")
+        })
     }
 }

@@ -14,10 +14,10 @@ use crate::{
     },
 };
 
-/// A failure is blamed on a stuck planner if the operator spent this long on one action, or waiting for one reason.
+/// The operator's planner counts as stuck once it has spent this long on the same action or wait.
 const STUCK_PLANNER_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Invariants that several unrelated bugs can violate. Their failures are also grouped by the violation's message.
+/// Invariants that unrelated bugs can violate. Two violations count as the same bug only if their messages match too.
 const INVARIANTS_GROUPED_BY_MESSAGE: &[&str] =
     &[NO_ERROR_LOGGED_INVARIANT, VALID_SPEC_ACCEPTED_INVARIANT, NO_AVOIDABLE_LOSS_INVARIANT];
 
@@ -31,7 +31,7 @@ pub struct FailureCause {
     pub verdict: String,
     /// What went wrong: the violated invariant's name, what the planner is stuck on, or the normalized error message.
     pub what: String,
-    /// The rule of the operator's planner that caused the violation or was stuck, if known.
+    /// The operator's planner rule (a unit of its decision logic) that is blamed for the failure, if known.
     pub rule: Option<String>,
     /// What the operator did to violate an invariant. This is the name of the planner action if known, and otherwise
     /// the type of request, such as `DELETE pods`.
@@ -100,7 +100,7 @@ pub(super) struct OperatorActivityLog {
     now: Duration,
 }
 
-/// The name of a planner action or waiting reason, and the planner rule that produced it.
+/// What the operator's planner is doing, as `(name of the action or wait, rule that chose it)`.
 type PlannerActivity = (String, Option<String>);
 
 /// An operator request that can destroy data, such as a pod deletion or `MemberRemove`.
@@ -158,8 +158,8 @@ impl OperatorActivityLog {
 
 /// Finds the planner rule that made the operator send a request, such as `DELETE pods demo-1`.
 ///
-/// Only rules whose action can send this type of request are considered. Unrelated rules that ran at the same time vary
-/// by seed, so blaming them would make one bug look like several.
+/// Ignores rules that were active but cannot send this type of request. Failures are grouped by rule, and those rules
+/// vary by seed, so blaming them would split one bug into several groups.
 fn attribute_call_to_rule(
     request_text: &str,
     snapshot: &ClusterSnapshot,

@@ -7,18 +7,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::log_capture::LoggedPlan;
 
-/// Variants of the operator's `Waiting` enum that no generated scenario can trigger, each with an explanation.
-/// `--require-coverage` does not require these variants to be reached.
+/// The planner's reasons for waiting (`Waiting` variants) that `--require-coverage` ignores. Each is paired with why no
+/// generated scenario can trigger it.
 const COVERAGE_EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
-    ("ForeignMember", "no scenario step or fault changes a peer URL with `etcdctl member update`"),
+    (
+        "ForeignMember",
+        "this happens when a peer URL is changed with `etcdctl member update`, \
+         which no scenario does",
+    ),
     (
         "LearnerBehind",
-        "this wait needs a learner that lags by 1,000 Raft entries. The test clients write too \
-         slowly for that to happen before the learner is promoted or removed",
+        "this happens when a learner lags by 1,000 Raft entries. The test clients write too \
+         slowly to cause such a lag",
     ),
     (
         "LoginRequired",
-        "no scenario step or fault bypasses the operator to enable authentication directly in etcd",
+        "this happens when a user enables authentication directly in etcd, which no scenario \
+         does",
     ),
 ];
 

@@ -33,11 +33,11 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether shrinking `larger` to `smaller` kept the actions that lead up to each expectation about the status.
+/// Whether the shrunk scenario `smaller` still has the actions of `larger` that its status expectations depend on.
 ///
-/// For example, an expectation that the status reports an error makes no sense without the edit that causes the error.
-/// The shrinker cannot tell which action is the cause. So it must keep all actions since the previous `expect N
-/// members`, and leave `N` unchanged.
+/// For example, a scenario that expects an error in the status needs the edit that causes the error. The shrinker
+/// cannot tell which action is the cause. So it must keep the preceding `expect N members` count, and every action from
+/// that line to the expectation.
 pub(super) fn preserves_expectation_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
@@ -115,10 +115,11 @@ impl FairnessChecker {
 
     fn check_expectation(&mut self, expectation: &Expectation) -> Result<(), &'static str> {
         if self.state.is_admission_blocked() {
-            return Err("an expectation is checked while Kubernetes rejects new pods or PVCs");
+            return Err("an `expect` line runs while a ResourceQuota or LimitRange blocks new \
+                 pods or PVCs. Delete that object first");
         }
-        let late =
-            "an expectation is checked while faults may be active. Put `heal everything` before it";
+        let late = "an `expect` line runs while faults may be active. Put `heal everything` \
+             before that line";
         let is_unsettled = self.may_be_faulty || self.lost > 0;
         match expectation {
             Expectation::Members { .. } if self.may_be_faulty => Err(late),

@@ -46,7 +46,7 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// One timestamp per executed instruction: `lines[i]` ran no later than `executed_by[i]`.
+    /// For each executed instruction in `lines`, the latest time at which it can have run.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
@@ -108,7 +108,7 @@ impl<'a> FaultInjectionTracker<'a> {
 
     /// Counts the injected and missed faults of a finished run.
     ///
-    /// Some faults kill the operator during an API call. `situation_counts` is used to check that those kills happened.
+    /// A fault that kills the operator during an API call counts as injected only if `situation_counts` shows the kill.
     pub(super) fn count_faults(mut self, situation_counts: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {
@@ -150,9 +150,9 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 }
 
-/// Checks that a fault which should kill the operator during an API call really did so. Other faults always pass.
+/// Returns `false` if the fault `scheduled` should have killed the operator during an API call, but did not.
 ///
-/// `kills` counts the observed kills. A match decrements its count, so that one kill cannot confirm two faults.
+/// `kills` counts the observed kills. Each confirmed fault uses up one of them, so that no kill is counted twice.
 fn confirm_operator_kill_happened(
     scheduled: &ScheduledFault,
     kills: &mut BTreeMap<String, u64>,

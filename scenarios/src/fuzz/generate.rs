@@ -136,8 +136,8 @@ fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database:
     }
 }
 
-/// Generates the steps of a scenario that tests `theme`. The theme's opening steps come first, then up to three random
-/// changes under faults, then the theme's remaining steps.
+/// Generates the steps of a scenario. `theme` is the feature under test, such as restores, and supplies the first and
+/// last steps. In between come up to three random cluster changes under faults.
 fn generate_steps(
     generator: &mut ScenarioGenerator,
     theme: &ScenarioTheme,

@@ -48,8 +48,8 @@ pub(crate) fn group_by_cause(failures: &[FuzzFailure]) -> Vec<FailureGroup<'_>> 
     groups.into_values().collect()
 }
 
-/// Ranks the failures of a group; the lowest becomes the group's example in reports. Failures that were shrunk or saved
-/// earlier come first. Ties go to the shorter scenario, then the lower seed.
+/// Returns the sort key for choosing which of several equivalent failures a report shows; the lowest wins. Prefers a
+/// scenario that is already shrunk or saved, then a shorter scenario, then a lower seed.
 fn example_failure_rank(failure: &FuzzFailure) -> (bool, usize, u64) {
     (!failure.is_saved && failure.tried == 0, failure.lines, failure.attempt.seed)
 }

@@ -72,8 +72,8 @@ pub struct FuzzRunResult {
     pub reason: Option<String>,
     /// Details of the failure: the violated invariant and the cluster's status messages.
     pub explanation: Vec<String>,
-    /// The number of injected faults, keyed by fault kind and by when the fault hit: in which cluster state, or during
-    /// which API call of the operator.
+    /// How many faults were injected in each situation. A situation is a fault kind plus the cluster state or operator
+    /// API call during which the fault hit.
     pub situations: BTreeMap<String, u64>,
     /// The number of write requests that the operator sent during the run.
     pub writes: u64,

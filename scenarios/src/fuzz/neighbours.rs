@@ -1,6 +1,6 @@
 //! Makes a few generated scenarios also create faulty EtcdClusters (*neighbours*) in another namespace.
 //!
-//! Invariant: the choices come from a random stream of their own, so they change nothing else that a seed generates.
+//! Invariant: this module uses its own RNG stream, so it does not affect the rest of a seed's scenario.
 
 use chaos::targeting::DamageKind;
 use operator::cluster::identity::ALLOW_JOIN_ANNOTATION;
@@ -25,8 +25,8 @@ use crate::{
 
 const NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
 
-/// How many extra EtcdClusters try to join an unresponsive endpoint. They are few and have small specs, because each
-/// one costs CPU time for the whole run.
+/// How many extra EtcdClusters a scenario creates that try to join an unresponsive etcd endpoint. The count is low, and
+/// their specs are small, because each cluster costs CPU time for the whole run.
 const HANGING_NEIGHBOUR_COUNT: u32 = 2;
 
 /// Occasionally extends the scenario's first step to create faulty EtcdClusters (*neighbours*) in another namespace.
@@ -58,8 +58,8 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
     scenario
 }
 
-/// Returns instructions that make an EtcdCluster in another namespace try to join the cluster under test. If
-/// `is_unscripted` is true, the cluster under test sometimes gets the annotation that allows joins first.
+/// Returns instructions in which an EtcdCluster from another namespace tries to join the cluster under test. If
+/// `is_unscripted` is true, they sometimes first set the annotation that allows joins.
 fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));

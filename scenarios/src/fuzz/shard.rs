@@ -1,4 +1,4 @@
-//! The result that each shard of a campaign leaves in its output folder for `scenarios merge`.
+//! The result file that each shard (part) of a fuzzing campaign writes, and that `scenarios merge` reads.
 
 use std::{
     collections::BTreeMap,

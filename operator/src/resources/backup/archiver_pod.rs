@@ -104,11 +104,11 @@ pub fn archiver_pod(desired: &Desired, inputs: &ArchiverPodInputs<'_>) -> Option
     Some(pod)
 }
 
-/// Returns the log archiver pod's labels. If no Service for the members can select them, also removes the readiness
-/// gate from `spec`.
+/// Returns the log archiver pod's labels, and removes the readiness gate from `spec` if the pod does not need it.
 ///
-/// The gate keeps the pod permanently unready, so that no Service sends clients to it. But an unready pod triggers the
-/// `KubePodNotReady` alert, so the gate is used only where needed.
+/// The pod must never receive etcd client traffic. If possible, it gets labels that the members' Services do not
+/// select. Otherwise the readiness gate keeps it permanently unready. That is the second choice, because an unready pod
+/// triggers the `KubePodNotReady` alert.
 fn choose_labels_and_readiness_gate(
     desired: &Desired,
     spec: &mut Value,
@@ -126,8 +126,8 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(BACKUP_SOURCE_CLUSTER_LABEL, &identity.name)])
 }
 
-/// Returns the log archiver `pod` with the user's pod labels added, in case an admission policy requires them. A
-/// Service may select those labels, so a readiness gate keeps the pod unready. Returns `None` if no label is missing.
+/// Returns the log archiver `pod` with the user's pod labels, which an admission policy may require, or `None` if it
+/// has them already. Also makes the pod permanently unready, in case a Service selects those labels.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels =

@@ -23,11 +23,11 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate that etcd's built-in gRPC gateway uses to forward HTTP requests to its own member. `None`
-    /// if an earlier operator release issued the certificates.
+    /// The client certificate with which etcd's gRPC gateway forwards HTTP requests to its own member. `None` if an
+    /// earlier operator release issued the certificates.
     ///
-    /// It must have no common name, because etcd treats that as a user name. A forwarded request without the gateway's
-    /// header would get that user's permissions.
+    /// It must have no common name. Otherwise etcd would treat that name as a user, and grant that user's permissions
+    /// to any forwarded request that lacks the gateway's header.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,
@@ -48,7 +48,7 @@ impl ActiveCertificates {
         pairs.chain(gateway).all(CertKeyPair::is_well_formed) && !self.accepted.is_empty()
     }
 
-    /// Whether clients or peers trust a CA in `self` that they no longer trust in `next`.
+    /// Whether switching from `self` to `next` would remove a CA that clients or peers trust.
     #[must_use]
     pub fn is_ca_removed_in(&self, next: &Self) -> bool {
         let fewer = |now: &[String], next: &[String]| now.iter().any(|it| !next.contains(it));

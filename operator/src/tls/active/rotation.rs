@@ -95,8 +95,8 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// Returns when the first certificate expires. The server certificate always counts. Client and peer certificates
-    /// count only once they are due for renewal, which can stall until the members restart to trust a new CA.
+    /// Returns the earliest expiry of the server certificate and of any client or peer certificate that is due for
+    /// renewal. Such a renewal can be delayed until the members restart to trust a new CA.
     pub(crate) fn earliest_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {

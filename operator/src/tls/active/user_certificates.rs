@@ -10,8 +10,8 @@ use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubjec
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
     ///
-    /// The signer is the CA of the shared client certificate (`self.user`). If a rotation has removed that CA from
-    /// `signers`, nothing can be issued, so `existing` is returned. Members still accept `existing` until the shared
+    /// Uses the same CA as the shared client certificate (`self.user`). During a CA rotation, that CA may already be
+    /// gone from `signers`. In that case, returns `existing` unchanged. Members keep accepting it until the shared
     /// certificate is reissued.
     pub fn user_certificate(
         &self,

@@ -40,11 +40,11 @@ pub struct JoinedClusterCas {
     pub clients: Vec<String>,
     /// The CAs of the external members' peer certificates.
     pub peers: Vec<String>,
-    /// The CA from `peers` that signs the members' peer certificates. `None` unless the user provided `peer-ca.key`.
+    /// The joined cluster's peer CA and its key, used to sign peer certificates. `None` without `peer-ca.key`.
     pub peer_signer: Option<CertKeyPair>,
 }
 
-/// The validated contents of the join Secret.
+/// The validated credentials for joining an existing etcd cluster, from `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JoinCredentials {
     /// The CAs of the external members' server certificates.
@@ -52,8 +52,8 @@ pub(crate) struct JoinCredentials {
     pub(crate) client: Option<CertKeyPair>,
     pub(crate) login: Option<PasswordLogin>,
     pub(crate) cas: JoinedClusterCas,
-    /// The peer CAs of the joined cluster's original members, once those members have been removed. The remaining
-    /// members trust these CAs until the CA rotation has finished.
+    /// The peer CAs left over from the joined cluster after its original members were removed. This cluster's members
+    /// keep trusting these CAs until the CA rotation finishes.
     pub(crate) former_peer_cas: Vec<String>,
 }
 
@@ -71,14 +71,14 @@ pub(crate) enum InvalidJoinSecret {
     #[error("has a {0} that is not a PEM certificate bundle")]
     NotABundle(&'static str),
     #[error(
-        "has a {0} with more than 16 certificates or 64 KiB. Keep only the certificates that the joined \
-         cluster uses"
+        "has a {0} with more than 16 certificates or more than 64 KiB of data. Keep only the \
+         certificates that the joined cluster uses"
     )]
     BundleTooLarge(&'static str),
     #[error(
-        "has a tls.crt that no CA in ca.crt has signed, so the new members would reject the \
-         existing clients. Append the CA of the client certificates to ca.crt. If you are joining an \
-         EtcdCluster, that CA is client-ca.crt in its TLS Secret"
+        "has a tls.crt that no CA in ca.crt has signed. The new members would reject the \
+         existing clients. Append the CA that signed tls.crt to ca.crt. If you are joining \
+         another EtcdCluster, copy client-ca.crt from that cluster's TLS Secret"
     )]
     UnknownClientCa,
     #[error(
@@ -132,9 +132,8 @@ impl JoinCredentials {
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
 
-    /// Returns a copy without private keys or passwords, for use once the joined cluster's original members have left.
-    ///
-    /// The copy keeps the client CAs. It keeps a peer CA only if members still trust that CA (`trusted_peers`).
+    /// Returns a copy with only the client CAs and the peer CAs that are in `trusted_peers`. Keys and passwords are no
+    /// longer needed once the joined cluster's original members have left.
     pub(crate) fn without_keys_and_password(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
@@ -147,7 +146,7 @@ impl JoinCredentials {
         }
     }
 
-    /// Merges the credentials from an edited join Secret into a copy of these credentials.
+    /// Returns these credentials updated with `edited`, the new contents of the Secret in `spec.bootstrap.join`.
     ///
     /// Existing client and peer CAs are always kept, because members or clients may depend on them.
     pub(crate) fn merged_with_edited_secret(&self, edited: Self) -> Self {
@@ -261,10 +260,10 @@ pub struct ExternalMemberAccess {
     pub(crate) has_peer_signer: bool,
     /// Identifies the credentials, so that a pooled connection is never reused with different credentials.
     pub(crate) fingerprint: String,
-    /// Why the join Secret cannot be used.
+    /// Why the Secret named by `spec.bootstrap.join.secretRef` cannot be used.
     pub(crate) problem: Option<String>,
-    /// Whether the joined cluster's original members may reject a member that restarts. This happens if the peer CA
-    /// that they trust was lost, so that the restarted member has a certificate from a new CA.
+    /// Whether restarting a member could lock it out of the etcd cluster that it joined. True if this cluster's peer CA
+    /// was lost and replaced: the joined cluster's original members may trust only the old CA.
     pub(crate) may_reject_restarted_members: bool,
 }
 

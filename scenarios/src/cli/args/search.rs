@@ -33,8 +33,8 @@ pub struct FuzzArgs {
     /// Run all seeds and collect every failure, instead of stopping at the first.
     #[arg(long)]
     pub keep_going: bool,
-    /// Stop once every targeted cluster state has had this many faults injected; --situations lists the states. Fail if
-    /// the --seeds limit is reached first.
+    /// Stop once this many faults have been injected in each cluster state that --situations lists. Fail if the --seeds
+    /// limit is reached first.
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u64).range(1..))]
     pub until_reached: Option<u64>,
     /// Fail unless the runs covered the operator's whole planner: every rule, action and wait reason.

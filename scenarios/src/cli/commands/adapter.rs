@@ -48,8 +48,8 @@ pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, Command
     for (key, expression) in adapter.expressions() {
         let EvaluationSummary { last, has_said } = expression.evaluation_summary();
         let last = last.map_or(
-            "never evaluated, because no Kubernetes object was found for this expression to \
-             read"
+            "never evaluated, because the Kubernetes object that this expression reads was not \
+             found"
                 .to_owned(),
             |it| it.unwrap_or_else(|why| why),
         );

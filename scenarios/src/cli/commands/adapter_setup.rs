@@ -27,8 +27,9 @@ pub(super) fn load_adapter(path: &Path) -> Result<Arc<Adapter>, CommandError> {
     if let Some(entry) = find_typo_in_unsupported_list(&adapter) {
         let path = path.display();
         return Err(bad_input(format!(
-            "{path}: the adapter's `cannot` list contains `{entry}`, but no scenario line can start \
-             with those words. To list the valid lines, run `scenarios language`"
+            "{path}: `{entry}` is not a valid entry of the adapter's `cannot` list. Each entry \
+             must be the first words of a scenario line. To list the valid lines, run `scenarios \
+             language`"
         )));
     }
     Ok(Arc::new(adapter))
@@ -46,7 +47,7 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
         )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input(
-            "on a real cluster, --adapter tests the operator that is already deployed, so remove \
+            "on a real cluster, --adapter tests the operator that is already deployed. Remove \
              --operator",
         )),
         (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),

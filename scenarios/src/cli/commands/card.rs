@@ -182,7 +182,7 @@ async fn execute_runs(
         left -= 1;
         let summary = summarize_run(&scored);
         eprintln!(
-            "runs left: {left}. Result of operator {} in scenario {}: {summary}",
+            "operator {}, scenario {}: {summary} (runs left: {left})",
             card.operator, scored.story
         );
         card.runs.push(scored);
@@ -243,7 +243,8 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> 
         format!(". The results are incomplete (runs left: {runs_left})")
     };
     format!(
-        "tested with scenarios version {} on a simulated cluster (--world serve), {seeds}{unfinished}",
+        "tested on a simulated cluster (--world serve) with {seeds}, using version {} of the \
+         test harness{unfinished}",
         *cli::BUILD_VERSION
     )
 }

@@ -45,7 +45,8 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         }
     }
     println!(
-        "PASS  {}: {} seeds gave different traces, and a second process reproduced each one",
+        "PASS  {}: {} seeds were run twice. Each seed gave the same trace both times, and \
+         different seeds gave different traces",
         options.scenario, options.seeds
     );
     Ok(Verdict::Pass)
@@ -87,7 +88,7 @@ fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> 
     hash.map(str::to_owned).ok_or_else(|| {
         let reason = document["runs"][0]["reason"].as_str().unwrap_or("the run printed no report");
         operation_error(format!(
-            "get the trace of the run with seed {seed} ({}): {reason}",
+            "get the trace of the run with seed {seed}: {reason} (the process ended with {})",
             output.status
         ))
     })

@@ -186,13 +186,17 @@ fn print_language_reference() {
     );
     println!(
         "MEMBER may also be a group: `N followers`, `a majority` (includes the leader), `a zone` \
-         (the leader's zone) or `all members`. Each member gets its own fault."
+         (the leader's zone) or `all members`. The fault is injected into each member of the \
+         group."
     );
     println!(
-        "`any member` is chosen at random from the seed. Append `or any member` to a role, such \
-         as `the leader`, to fall back to a random member when none has that role."
+        "`any member` picks a random member. `the leader or any member` picks the leader, or a \
+         random member if there is no leader. The other roles accept `or any member` too."
     );
-    println!("DELAY is a DURATION, FACTOR is 2 to 100, TIMES is 1 to 10000, NODES is 2 to 9.");
+    println!(
+        "DELAY is a duration, such as 500ms. FACTOR (2 to 100), TIMES (1 to 10000) and \
+         NODES (2 to 9) are whole numbers."
+    );
     println!(
         "{{YAML}} stands for a YAML mapping on one line, such as {{tls: {{mode: Preferred}}}}. \
          {{YAML}} and VALUE may contain placeholders; see docs/harness/search.md."
@@ -204,5 +208,8 @@ fn print_language_reference() {
     let calls: Vec<&str> =
         chaos::targeting::OperatorCall::ALL.iter().map(|(word, _)| *word).collect();
     println!("CALL is one of these calls by the operator: {}.", calls.join(", "));
-    println!("SIZE is 0 to 9, DURATION is like 500ms, 60s, 2m or 1h, VERSION is like 3.5.21.");
+    println!(
+        "SIZE is a member count from 0 to 9. DURATION is a time such as 500ms, 60s, 2m or \
+         1h. VERSION is an etcd version such as 3.5.21."
+    );
 }

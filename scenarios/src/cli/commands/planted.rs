@@ -81,8 +81,8 @@ fn list_bugs() {
     for bug in PLANTED_BUGS.iter() {
         println!("{:<width$}  {}", bug.name, bug.story);
     }
-    println!("\nsee the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
-    println!("check that the tests detect every bug: scenarios planted --run");
+    println!("\nto see the effect of one bug: scenarios run walk-1-3-5-3-1 --planted NAME");
+    println!("to check that the tests detect every bug: scenarios planted --run");
 }
 
 fn command_to_regenerate_score_card(options: &PlantedBugsArgs) -> String {

@@ -47,9 +47,10 @@ fn trace_mismatch_message(recorded_hash: Option<&str>, new_hash: Option<&str>) -
     let (recorded_hash, new_hash) = (recorded_hash?, new_hash?);
     (recorded_hash != new_hash).then(|| {
         format!(
-            "error: the recorded trace hash is {recorded_hash}, but this run's is {new_hash}\n  either the \
-             recording was made by another build, or the run is nondeterministic. To test for \
-             nondeterminism, run `scenarios check-determinism`"
+            "error: the replay differs from the original run. The recorded trace hash is \
+             {recorded_hash}, but this run's is {new_hash}\n  either the recording was made by \
+             another build, or the run is nondeterministic. To test for nondeterminism, run \
+             `scenarios check-determinism`"
         )
     })
 }

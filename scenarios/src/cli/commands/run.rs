@@ -61,7 +61,7 @@ pub(super) fn run_scenarios(options: &RunArgs) -> Result<Vec<Report>, CommandErr
     let mut outputs = RunOutputs::new(options, runs.len() > 1)?;
     if runs.is_empty() {
         eprintln!(
-            "shard {}/{} has no runs, because there are fewer runs than shards",
+            "shard {}/{} has nothing to do, because there are more shards than scenario runs",
             options.shard.index + 1,
             options.shard.of
         );
@@ -156,7 +156,8 @@ fn validate_options(options: &RunArgs) -> Result<(), CommandError> {
         "--jobs and --timeout require `--world sim`. With any other --world, runs execute one at \
          a time, and only the scenario's own timeouts apply. Remove these options"
     } else if options.page.is_some() && options.seeds > 1 {
-        "--page writes one result per scenario, so it requires a single seed. Remove --seeds"
+        "--page writes a table with one result per scenario, so it requires a single seed. \
+         Remove --seeds"
     } else if process && (options.seeds > 1 || options.all || options.scenarios.len() > 1) {
         "`--world process` accepts only one scenario and one seed, because its runs take real \
          time and are not deterministic. Run the command once for each scenario, or \

@@ -63,8 +63,8 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!(
-            "cannot shrink the scenario: there is no smaller version to try. Each one would be \
-             invalid, or would expect something that even a correct operator cannot guarantee"
+            "cannot shrink the scenario: every smaller version would be invalid, or could fail \
+             even with a correct operator"
         ),
         tried => eprintln!("smallest failing scenario found in {tried} attempts"),
     }

@@ -34,7 +34,8 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     if !baseline.passed() {
         let why = baseline.reason.unwrap_or_default();
         return Err(bad_input(format!(
-            "scenario {} already fails before the sweep adds a fault: {why}",
+            "scenario {} already fails without an added fault, but `scenarios sweep` needs a \
+             scenario that passes. Failure: {why}",
             entry.name
         )));
     }
@@ -70,7 +71,10 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!("  more creations or deletions than in the run without the fault: {what}");
+                println!(
+                    "  the fault caused extra creations or deletions of Kubernetes objects: \
+                     {what}"
+                );
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");

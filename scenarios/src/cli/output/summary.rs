@@ -45,8 +45,10 @@ pub(crate) fn render_errors_and_coverage(campaign: &CampaignResult<'_>) -> Strin
 fn known_failures_note(suite: &SuiteResult) -> String {
     match suite.known {
         0 => String::new(),
-        1 => "1 other scenario is known to fail.\n\n".to_owned(),
-        known => format!("{known} other scenarios are known to fail.\n\n"),
+        1 => "Not counted as failed: 1 scenario that is marked `known to fail`.\n\n".to_owned(),
+        known => {
+            format!("Not counted as failed: {known} scenarios that are marked `known to fail`.\n\n")
+        }
     }
 }
 

@@ -23,8 +23,8 @@ use crate::scenario::{
     slot::SlotValue,
 };
 
-/// Milliseconds to wait for the phase of a CA rotation in which members restart with their new certificates. The
-/// scenario injects faults during those restarts.
+/// Milliseconds that a scenario waits during a CA rotation before it injects faults. The delay makes the faults hit
+/// while members restart with their new certificates.
 const NEW_CA_RESTART_DELAY_MS: u64 = 280_000;
 
 /// Milliseconds to wait for the last phase of a CA rotation, in which members restart to stop trusting the old CA. The

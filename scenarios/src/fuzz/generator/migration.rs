@@ -72,12 +72,11 @@ impl ScenarioGenerator {
     }
 }
 
-/// Randomly varies a first step that joins an external etcd cluster. Does nothing if the first step is not a join.
+/// If the first of `steps` joins an external etcd cluster, adds random variations to that step:
+/// - The external cluster may use TLS or a password.
+/// - Before the external members are removed, the user may configure a backup store or delete the join settings.
 ///
-/// The external cluster may get TLS and a password. The user may also configure a backup store or delete the join
-/// settings, just before approving the removal of the external members.
-///
-/// Returns whether the join needs a Secret. If so, the scenario must not change the TLS mode.
+/// Returns whether the join now needs a Secret with credentials. If so, the scenario must not change the TLS mode.
 pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut SmallRng) -> bool {
     let Some(lines) = steps.first_mut().map(|it| &mut it.instructions) else { return false };
     let (Some((start, size)), Some((approval, _))) = (

@@ -47,7 +47,7 @@ pub const UPGRADE_VERSIONS: [EtcdVersion; 2] =
 
 /// Generates random scenario steps, and tracks the cluster state that they lead to.
 pub struct ScenarioGenerator {
-    /// Whether the step being generated adds or removes members. Used to pick faults whose triggers will fire.
+    /// Whether the current step adds or removes members. Some faults can trigger only during such a change.
     resizes: ResizeDirection,
     random: SmallRng,
     swarm: FaultGenerator,
@@ -55,8 +55,8 @@ pub struct ScenarioGenerator {
     state: ScenarioState,
     /// Whether all members are known to run the etcd version in the spec.
     ///
-    /// No further upgrade is generated until they do, because a member that is still on the old version could skip a
-    /// release. etcd forbids that, even for a stopped cluster.
+    /// The generator adds another upgrade only if this is true. Otherwise a member could skip a release, which etcd
+    /// forbids even for a stopped cluster.
     runs_version: bool,
     /// The etcd versions that the cluster may be upgraded to, the oldest first.
     upgrades: Vec<EtcdVersion>,
@@ -230,7 +230,7 @@ impl ScenarioGenerator {
         Step { title: "end".to_owned(), instructions }
     }
 
-    /// Whether the cluster can recover from the node loss that `fault` causes. True if `fault` destroys no node.
+    /// Returns `false` if `fault` destroys a node and the cluster could not recover from that.
     fn is_node_loss_survivable(&self, fault: &Fault) -> bool {
         match (destroys_node(fault), fault.duration()) {
             // The node is lost for good. Only one node may be, and its volumes must be mountable on every other node.

@@ -8,8 +8,8 @@ use chaos::{
     targeting::{AwaitedClusterState, FaultTrigger, OperatorCall},
 };
 
-/// The probability that the generator schedules a fault even though the step is not expected to trigger it. Such a
-/// fault can still fire during a repair or a restore.
+/// The probability of scheduling a fault whose trigger, such as "a learner exists", is not expected in the current
+/// step. The trigger can still occur during a repair or a restore.
 pub(super) const KEEP_UNTRIGGERED_FAULT_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,7 +19,7 @@ pub(super) struct ResizeDirection {
 }
 
 impl ResizeDirection {
-    /// Whether this resize causes the cluster state or operator call that triggers the fault `scheduled`.
+    /// Whether the event that the fault `scheduled` waits for, such as a `MemberAdd` call, occurs during this resize.
     pub(super) fn will_trigger(self, scheduled: &ScheduledFault) -> bool {
         let has_situation = match scheduled.trigger {
             FaultTrigger::When(AwaitedClusterState::Learner | AwaitedClusterState::Unstarted) => {

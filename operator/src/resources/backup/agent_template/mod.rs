@@ -41,11 +41,11 @@ pub(super) fn merged_labels(template: &PodTemplate, operator_labels: Labels) -> 
     labels
 }
 
-/// Returns the labels for a backup, restore or log archiver pod that runs at the same time as the members.
+/// Returns labels that keep a backup, restore or log archiver pod from being mistaken for an etcd member.
 ///
-/// Of the user's pod labels, keeps only those that a service mesh or admission policy may require. A label such as
-/// `app` could make the user's PodDisruptionBudget count the pod as an unready member, which blocks drains. Labels that
-/// the members' anti-affinity selects are dropped too, so that the pod can share a node with a member.
+/// - Keeps the user's pod labels that a service mesh or admission policy may require.
+/// - Drops labels such as `app`. The user's PodDisruptionBudget could count the pod as unready, and block drains.
+/// - Drops labels that the members' anti-affinity selects, so that the pod can share a node with a member.
 pub(super) fn labels_distinct_from_members(
     template: &PodTemplate,
     agent_labels: Labels,
@@ -69,8 +69,8 @@ pub(super) fn labels_distinct_from_members(
     beside
 }
 
-/// Returns a function that takes a pod's labels and counts the selectors in `template` that match them. It checks the
-/// selectors of the affinity rules and of the topology spread constraints.
+/// Returns a function that counts how many of the members' scheduling selectors match a given set of pod labels. The
+/// selectors come from the affinity rules and topology spread constraints in `template`.
 fn selector_match_counter(
     template: &PodTemplate,
     member_labels: &Labels,
@@ -82,11 +82,11 @@ fn selector_match_counter(
     move |labels| selectors.iter().filter(|it| it.matches(labels)).count()
 }
 
-/// Returns labels for a backup agent pod that no Service for the members would select. With these labels, the pod can
+/// Returns a reduced set of labels for a backup pod, so that the members' Services do not select it. The pod can then
 /// be ready without receiving client traffic.
 ///
-/// Returns `None` if these labels would match more of the members' scheduling selectors, which can test for a missing
-/// label. Anti-affinity could then keep the pod off the members' nodes.
+/// Returns `None` if removing labels could keep the pod off the members' nodes. This happens if a scheduling rule, such
+/// as anti-affinity, selects pods that lack a label.
 pub(super) fn labels_avoiding_member_services(
     template: &PodTemplate,
     agent_labels: Labels,
@@ -105,8 +105,8 @@ pub(crate) fn is_mesh_label(key: &str) -> bool {
     key.split_once('/').is_some_and(|(domain, _)| domain.ends_with("istio.io"))
 }
 
-/// Whether a label key looks like it configures a tool, such as `sidecar.istio.io/inject`. Any domain prefix counts,
-/// except `app.kubernetes.io` and `helm.sh`, whose labels are commonly used to select pods.
+/// Whether a label key seems to configure a third-party tool, like `sidecar.istio.io/inject`. True for any key with a
+/// domain prefix other than `app.kubernetes.io` and `helm.sh`. Those two are commonly used to select pods.
 fn is_third_party_tool_label(key: &str) -> bool {
     let domain = key.split_once('/').map(|(domain, _)| domain);
     domain.is_some_and(|it| !["app.kubernetes.io", "helm.sh"].contains(&it))
@@ -225,11 +225,11 @@ pub(crate) fn without_default_requests(
     (!defaults.is_empty()).then_some(pod)
 }
 
-/// Returns the resources for a backup agent pod. They are the members' resources, with ephemeral storage raised to fit
-/// a snapshot of `snapshot_size` bytes. Otherwise the kubelet would evict the pod for exceeding the members' limit.
+/// Returns `member_resources` with enough ephemeral storage for a backup pod to hold `snapshot_size` bytes. With the
+/// members' own limit, the kubelet could evict the pod.
 ///
-/// If the members specify no ephemeral storage, the pod requests none either. A request could exceed a limit of the
-/// namespace, and a node that does not track ephemeral storage would reject the pod.
+/// Adds nothing if `member_resources` does not mention ephemeral storage. A new request could exceed a namespace limit,
+/// or be rejected by a node that does not track ephemeral storage.
 #[must_use]
 pub fn with_snapshot_storage(
     member_resources: &ResourceRequirements,

@@ -52,8 +52,8 @@ pub(super) struct FuzzCampaign<'a> {
 }
 
 pub(in crate::cli::commands) enum CampaignRole {
-    /// The campaign runs one shard's seeds and writes the result to `folder`. With `scenarios ci`, `suite` holds the
-    /// results of the scenario files that ran before fuzzing.
+    /// This process fuzzes one shard (a share of the seeds) and writes the result to `folder`. For `scenarios ci`,
+    /// `suite` holds the results of the scenario files that ran before fuzzing.
     Shard {
         folder: PathBuf,
         suite: Option<SuiteResult>,
@@ -281,7 +281,7 @@ impl<'a> FuzzCampaign<'a> {
         })
     }
 
-    /// Shows a progress line: always on a terminal, and otherwise at most once per `--tell-every-s`.
+    /// Shows a progress line. If stderr is not a terminal, prints at most one line every `--tell-every-s` seconds.
     pub(super) fn show_progress(&mut self, line: &str) {
         self.progress.show(line);
         let now = real_monotonic_time();

@@ -15,12 +15,12 @@ use crate::{
 /// With `--generator mixed`, the fraction of seeds that generate random user actions instead of predefined steps.
 const UNSCRIPTED_SCENARIO_FRACTION: f64 = 0.75;
 
-/// Generates a campaign's scenarios from seeds, in both the main process and the workers.
+/// Generates fuzzing scenarios from seeds. Used by both the main process and its worker processes.
 pub(super) struct ScenarioGenerator {
     kind: GeneratorKind,
-    /// The fault kinds that both the `scripted` and the `unscripted` generator may inject.
+    /// The fault kinds that may be injected with any `--generator`.
     pub(super) kinds: Vec<Fault>,
-    /// The fault kinds for the `unscripted` generator: `kinds`, plus those that the `scripted` generator cannot use.
+    /// The fault kinds that may be injected with `--generator unscripted`. A superset of `kinds`.
     all_kinds: Vec<Fault>,
 }
 

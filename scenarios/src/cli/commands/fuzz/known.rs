@@ -43,8 +43,8 @@ impl FuzzCampaign<'_> {
                 continue;
             }
             eprintln!(
-                "{file} is marked `known to fail`, but its run ended with the verdict `{verdict}`. The \
-                 fuzzer therefore does not treat this scenario as a known bug"
+                "{file} is marked `known to fail`, but its run ended with the verdict \
+                 `{verdict}` instead of the expected failure. The fuzzer ignores the mark"
             );
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.

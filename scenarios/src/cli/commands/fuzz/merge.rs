@@ -80,8 +80,8 @@ fn fuzz_options_for_merge(
 }
 
 impl FuzzCampaign<'_> {
-    /// Adds the shards' statistics and failures to this campaign. A bug that is known to any shard is treated as known
-    /// in the failures of all shards.
+    /// Adds the shards' statistics and failures to this fuzzing campaign. A failure is not reported as new if any shard
+    /// lists its cause as a known bug.
     fn add_shard_results(&mut self, results: Vec<ShardResult>) {
         let longest = results.iter().map(|result| result.wall_ms).max().unwrap_or_default();
         self.took = Some(Duration::from_millis(longest));

@@ -1,4 +1,4 @@
-//! Reads the results of shards, and checks that they make up one whole campaign.
+//! Reads the result files of a fuzzing campaign's shards, and checks that none is missing or from another campaign.
 
 use std::{
     collections::BTreeMap,
@@ -13,8 +13,8 @@ pub(super) enum ShardError {
     #[error("failed to read {path}: {source}. Check the path")]
     Unreadable { path: PathBuf, source: io::Error },
     #[error(
-        "the folder {0} contains no result-I-of-N.json file. Pass the --out folder of `scenarios fuzz` or \
-         `scenarios ci`"
+        "the folder {0} contains no shard result file, such as result-1-of-8.json. Pass the \
+         --out folder of `scenarios fuzz` or `scenarios ci`"
     )]
     NoResult(PathBuf),
     #[error(
@@ -28,8 +28,8 @@ pub(super) enum ShardError {
     )]
     OtherBuild { path: PathBuf, build: String, own: String },
     #[error(
-        "{path} and {first} come from different fuzzing runs. Remove one of the two files. Settings of the \
-         first: {campaign}. Settings of the second: {expected}"
+        "{path} and {first} come from different fuzzing runs. Remove one of the two files. The \
+         first is from `{campaign}`, and the second is from `{expected}`"
     )]
     OtherCampaign { path: PathBuf, campaign: String, first: PathBuf, expected: String },
     #[error("shard {shard} is given twice, as {first} and as {second}; remove one of them")]

@@ -23,7 +23,7 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
-/// The minimum time that must be left of the `--shrink-total` budget to start shrinking another failure.
+/// No further failure is shrunk once less than this remains of the `--shrink-total` time limit.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl FuzzCampaign<'_> {

@@ -22,7 +22,7 @@ pub(super) struct SoakCheckpoint {
 }
 
 impl SoakCheckpoint {
-    /// Returns this checkpoint's totals plus the counts and wall-clock time since the soak run started or resumed.
+    /// Returns a copy of this checkpoint with `progress` and `wall_time` added to its totals.
     pub(super) fn with_progress(&self, progress: &SoakProgress, wall_time: Duration) -> Self {
         Self {
             world: self.world + progress.at,

@@ -35,7 +35,8 @@ impl CurrentEpisode {
         let Some(episode) = &self.episode else { return Vec::new() };
         let cluster = &episode.cluster;
         let mut lines = vec![format!(
-            "episode {}, which started at cluster size {} on etcd {}:",
+            "episode {} of the soak run started at cluster size {} on etcd {}. Its instructions \
+             were:",
             episode.number, cluster.size, cluster.version
         )];
         lines.extend(episode.step.instructions.iter().map(|it| format!("  {it}")));

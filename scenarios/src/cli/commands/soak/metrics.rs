@@ -93,8 +93,8 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Elapsed seconds of the soak run, as of the latest check of client requests \
-                 (simulated time with --world sim)",
+                "Elapsed seconds of the soak run (simulated time with --world sim). Updated each \
+                 time the clients' requests are verified",
                 seconds,
             ),
             (

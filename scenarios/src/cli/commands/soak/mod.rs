@@ -223,7 +223,8 @@ fn validate_options(options: &cli::SoakArgs) -> Result<(), CommandError> {
     } else if !(0.0..=3650.0).contains(&(options.days + options.hours / 24.0)) {
         "the sum of --days and --hours must be between 0 and 3650 days"
     } else if options.days == 0.0 && options.hours == 0.0 {
-        "set the duration with --days or --hours (simulated time with `--world sim`)"
+        "the soak run needs a duration. Set it with --days or --hours (simulated time with \
+         `--world sim`)"
     } else if let Some(Err(why)) = options.backups.map(cron_schedule) {
         return Err(bad_input(format!("--backups: {why}")));
     } else {

@@ -208,8 +208,8 @@ impl<'a> SoakReporter<'a> {
             memory.map_or("? MiB".to_owned(), |kib| format!("{:.1} MiB", kib as f64 / 1024.0));
         let mut text = format!(
             "{:>8} scenario time, {:>8.0} s wall-clock: {} episodes, {} faults, {} backups \
-             verified, {} writes acknowledged, {} with unknown outcome, {} reads, longest write \
-             stall {:.1} s, largest database {:.1} MiB, memory {mib}",
+             verified; {} writes acknowledged, {} writes with unknown outcome, {} reads; longest \
+             write stall {:.1} s, largest database {:.1} MiB, memory {mib}",
             format_duration(reached.world),
             wall.as_secs_f64(),
             reached.episodes,
@@ -233,11 +233,17 @@ impl<'a> SoakReporter<'a> {
         let most = self.options.most_memory;
         let memory = used_kib.map(|kib| kib / 1024).zip(most).filter(|(has, most)| has > most);
         if let Some((has, most)) = memory {
-            return Some(format!("{has} MiB of memory in use, but the limit is {most} MiB"));
+            return Some(format!(
+                "this process has {has} MiB of memory in use, but the limit is \
+                 {most} MiB (--most-memory)"
+            ));
         }
         let limit = self.options.longest_stall.filter(|limit| stall > limit.duration())?;
         let seconds = stall.as_secs_f64();
-        Some(format!("no write was acknowledged for {seconds:.1} s, but the limit is {limit}"))
+        Some(format!(
+            "no write was acknowledged for {seconds:.1} s, but the limit is {limit} \
+             (--longest-stall)"
+        ))
     }
 
     pub(super) fn finish(mut self, result: RunOutcomeWithTrace) -> Result<Verdict, CommandError> {
@@ -292,8 +298,8 @@ impl<'a> SoakReporter<'a> {
         let page = journal.save_file(&format!("{name}.html"), &page)?;
         let (file, page) = (file.display(), page.display());
         Ok(vec![format!(
-            "the scenario file {file} replays the failed episode on a new cluster. The HTML \
-             report is {page}"
+            "the failed episode (one round of changes and faults) is saved in the scenario file \
+             {file}, which replays it on a new cluster. The HTML report is {page}"
         )])
     }
 }

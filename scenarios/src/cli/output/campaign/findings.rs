@@ -12,8 +12,8 @@ use crate::fuzz::{
 const MAX_LISTED_SEEDS: usize = 50;
 
 const COVERAGE_INTRODUCTION: &str = "the next lines show how much of the operator's \
-    decision logic was tested. A short fuzzing run normally leaves some of it untested. \
-    That is a failure only with --require-coverage.";
+     decision logic was tested. A short fuzzing run normally leaves some of it untested. \
+     Untested logic fails the command only with --require-coverage.";
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -35,8 +35,8 @@ impl FailureEntry {
             details.push(format!("scenario shrunk (faults left: {faults}, attempts: {tried})"));
         }
         if found.shrink_skipped {
-            let note = "not shrunk: --shrink-total was used up, so no time was left to minimize \
-                this scenario. To minimize it now, pass the saved file to `scenarios shrink`";
+            let note = "not shrunk: --shrink-total was used up (the time limit for minimizing \
+                 failures). To minimize this scenario, pass the saved file to `scenarios shrink`";
             details.push(note.to_owned());
         }
         Self {
@@ -106,7 +106,7 @@ pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> S
     let KnownFailureCause { cause, file, note, .. } = known;
     let seeds = format_seeds(&known.seeds);
     format!(
-        "known to fail: {note} (see {file}). This {} failure occurred with {seeds}. Cause: \
+        "known to fail: {note} (see {file}). Fuzzing hit this {} failure with {seeds}. Cause: \
          {cause}",
         cause.verdict
     )
@@ -134,7 +134,7 @@ pub(in crate::cli::output) fn coverage_lines(tally: &CampaignStats) -> Vec<Strin
         format!("{landed} of {due} scheduled faults were injected{}", share.unwrap_or_default());
     if faults.not_due > 0 {
         line.push_str(&format!(
-            ". Another {} are not counted, because their run failed before they were due",
+            ". This excludes {} faults that were not yet due when a failure ended their run",
             faults.not_due
         ));
     }

@@ -56,7 +56,7 @@ fn render_legend() -> String {
         |sign, (fill, label)| format!("<span><b style=\"color: {fill}\">{sign}</b> {label}</span>");
     let roles = roles.map(|role| entry('■', role_style(role))).concat();
     let writes =
-        entry('●', ("#6d28d9", "write requests by the operator (a larger dot means more)"));
+        entry('●', ("#6d28d9", "write requests by the operator (larger dot: more requests)"));
     format!("<p class=\"legend\">{roles}{writes}</p>\n")
 }
 
@@ -131,7 +131,7 @@ impl ChartBuilder<'_> {
                     (
                         height,
                         "#7fb98d",
-                        format!("member failures that quorum can survive: {margin}"),
+                        format!("members that can still fail without losing quorum: {margin}"),
                     )
                 }
             };

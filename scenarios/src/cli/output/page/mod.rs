@@ -105,7 +105,10 @@ fn render_charts(report: &Report, until_violation: Option<&Report>, log: &RunLog
         }
     };
     let took = format_elapsed(report.took);
-    format!("<h2>{title}</h2>\n{detail}<details>\n<summary>All {took}</summary>\n{all}</details>\n")
+    format!(
+        "<h2>{title}</h2>\n{detail}<details>\n<summary>Timeline of the whole run \
+         ({took})</summary>\n{all}</details>\n"
+    )
 }
 
 const PAGE_CSS: &str = "

@@ -14,10 +14,10 @@ pub(super) fn cluster_changing_write_counts(
     writes.filter(|(call, _)| !call.ends_with(" leases") && !call.ends_with(" events"))
 }
 
-/// Returns a label that says which planner rule made the operator send the write request `call`. Returns `None` if the
-/// operator logged no plan.
+/// Returns text for the HTML report that names the planner rule which caused the operator's write request `call`.
 ///
-/// Some writes, such as status updates, belong to no rule. Their label lists the rules that were active at the time.
+/// If no rule caused the write, as with a status update, lists the rules that were active at the time. Returns `None`
+/// if the operator logged no planner decisions.
 pub(super) fn describe_planner_rule_for_write(call: &str, plans: &LoggedPlans) -> Option<String> {
     let acting = plans.plans_causing(call).into_iter();
     let acting = acting.filter_map(|plan| plan.rule.as_ref().zip(plan.action.as_ref()));
