@@ -22,14 +22,14 @@ use crate::{
     etcd::Member,
 };
 
-const STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
-const STATE_NEW_LINE: &str = "initial-cluster-state: new";
+const CLUSTER_STATE_EXISTING_LINE: &str = "initial-cluster-state: existing";
+const CLUSTER_STATE_NEW_LINE: &str = "initial-cluster-state: new";
 const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// A deliberately invalid config line that keeps a member from starting ("fences" it). The value is not a boolean, so
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
-const FENCING_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
+const BLOCK_STARTUP_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of the comment line in which [`with_previous_pod_uid`] records a pod's UID in an etcd config file.
-const PREVIOUS_POD_UID_PREFIX: &str = "# in place of pod";
+const POD_UID_COMMENT_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
@@ -38,7 +38,7 @@ pub fn bootstrap_config_files(
     desired: &Desired,
     members: &BTreeMap<u32, u64>,
 ) -> BTreeMap<String, String> {
-    render_files(STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
+    render_files(CLUSTER_STATE_NEW_LINE, desired, members, &BTreeSet::new(), &[])
 }
 
 /// Renders the etcd config files for the members of an existing cluster, keyed by file name. `members` maps pod
@@ -49,7 +49,7 @@ pub fn config_files(
     members: &BTreeMap<u32, u64>,
     started: &BTreeSet<u32>,
 ) -> BTreeMap<String, String> {
-    render_files(STATE_EXISTING_LINE, desired, members, started, &[])
+    render_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, &[])
 }
 
 /// Renders the config files for a cluster that also has `external` members, which this operator does not run. In
@@ -62,7 +62,7 @@ pub fn files_with_external_members(
     started: &BTreeSet<u32>,
     external: &[&Member],
 ) -> BTreeMap<String, String> {
-    render_files(STATE_EXISTING_LINE, desired, members, started, external)
+    render_files(CLUSTER_STATE_EXISTING_LINE, desired, members, started, external)
 }
 
 fn render_files(
@@ -108,8 +108,13 @@ pub fn force_new_cluster_file(
     let identity = &desired.identity;
     let name = identity.recovery_member_name(ordinal, recovery_number);
     let itself = format!("{name}={}", identity.peer_url(ordinal));
-    let file =
-        ConfigRenderer::new(desired).render(ordinal, id, &name, &itself, STATE_EXISTING_LINE);
+    let file = ConfigRenderer::new(desired).render(
+        ordinal,
+        id,
+        &name,
+        &itself,
+        CLUSTER_STATE_EXISTING_LINE,
+    );
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
@@ -123,7 +128,7 @@ pub fn with_previous_pod_uid(
     pod_uid: &str,
 ) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{PREVIOUS_POD_UID_PREFIX}: {pod_uid}\n");
+        *file += &format!("{POD_UID_COMMENT_PREFIX}: {pod_uid}\n");
     }
     files
 }
@@ -131,33 +136,33 @@ pub fn with_previous_pod_uid(
 /// Adds an invalid line to a member's config `file`, so that etcd exits at startup. This "fences" the member.
 #[must_use]
 pub fn with_startup_blocked(file: &str) -> String {
-    format!("{}{FENCING_CONFIG_LINE}\n", with_startup_unblocked(file))
+    format!("{}{BLOCK_STARTUP_CONFIG_LINE}\n", with_startup_unblocked(file))
 }
 
 /// Undoes [`with_startup_blocked`]: removes the invalid line from an etcd config `file`, so that the member can start
 /// again.
 #[must_use]
 pub fn with_startup_unblocked(file: &str) -> String {
-    file.replace(&format!("{FENCING_CONFIG_LINE}\n"), "")
+    file.replace(&format!("{BLOCK_STARTUP_CONFIG_LINE}\n"), "")
 }
 
 /// Whether an etcd config `file` has the invalid line that [`with_startup_blocked`] adds to keep a member from
 /// starting.
 #[must_use]
 pub fn is_fenced(file: &str) -> bool {
-    file.lines().any(|line| line == FENCING_CONFIG_LINE)
+    file.lines().any(|line| line == BLOCK_STARTUP_CONFIG_LINE)
 }
 
 /// Reads the UID of a member's previous pod from the comment that [`with_previous_pod_uid`] adds to a config file.
 #[must_use]
 pub fn previous_pod_uid(file: &str) -> Option<&str> {
-    setting_value(file, PREVIOUS_POD_UID_PREFIX)
+    setting_value(file, POD_UID_COMMENT_PREFIX)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
 #[must_use]
 pub fn with_cluster_state_existing(file: &str) -> String {
-    file.replace(STATE_NEW_LINE, STATE_EXISTING_LINE)
+    file.replace(CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE)
 }
 
 /// Updates a member's etcd config `file` to the desired settings. Keeps the member's name, ID, `initial-cluster` and
@@ -166,12 +171,12 @@ pub fn with_cluster_state_existing(file: &str) -> String {
 pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Option<String> {
     let (name, id) = (member_name(file)?, member_id(file)?);
     let initial_cluster = setting_value(file, "initial-cluster")?;
-    let state = [STATE_NEW_LINE, STATE_EXISTING_LINE]
+    let state = [CLUSTER_STATE_NEW_LINE, CLUSTER_STATE_EXISTING_LINE]
         .into_iter()
         .find(|state| file.lines().any(|line| line == *state))?;
     let rendered = ConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
     Some(match previous_pod_uid(file) {
-        Some(pod) => format!("{rendered}{PREVIOUS_POD_UID_PREFIX}: {pod}\n"),
+        Some(pod) => format!("{rendered}{POD_UID_COMMENT_PREFIX}: {pod}\n"),
         None => rendered,
     })
 }
@@ -212,8 +217,8 @@ fn merge_live_settings(
 ) -> String {
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
-        [FORCE_NEW_CLUSTER_LINE, FENCING_CONFIG_LINE].contains(&line)
-            || line.starts_with(PREVIOUS_POD_UID_PREFIX)
+        [FORCE_NEW_CLUSTER_LINE, BLOCK_STARTUP_CONFIG_LINE].contains(&line)
+            || line.starts_with(POD_UID_COMMENT_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {
@@ -241,7 +246,7 @@ pub fn ordinal_of_file(identity: &ClusterIdentity, name: &str) -> Option<u32> {
 /// Whether an etcd config `file` has `initial-cluster-state: existing`.
 #[must_use]
 pub fn joins_existing_cluster(file: &str) -> bool {
-    file.lines().any(|line| line == STATE_EXISTING_LINE)
+    file.lines().any(|line| line == CLUSTER_STATE_EXISTING_LINE)
 }
 
 #[must_use]
@@ -334,7 +339,7 @@ impl<'a> ConfigRenderer<'a> {
         let identity = &self.desired.identity;
         let name = identity.member_name(ordinal);
         let itself = format_initial_cluster(identity, [ordinal]);
-        self.render(ordinal, id, &name, &itself, STATE_EXISTING_LINE)
+        self.render(ordinal, id, &name, &itself, CLUSTER_STATE_EXISTING_LINE)
     }
 
     fn render(

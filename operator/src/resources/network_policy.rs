@@ -37,7 +37,7 @@ pub(crate) fn network_policy_for_operator(
     let members = json!({"podSelector": {"matchLabels": identity.labels()}});
     let to = |number: u16, sources: Option<&Vec<NetworkPolicyPeer>>| match sources {
         Some(sources) => {
-            json!({"from": with_operator_peers(sources, operator_namespace), "ports": [port(number)]})
+            json!({"from": with_operator_pods_allowed(sources, operator_namespace), "ports": [port(number)]})
         }
         None => json!({"ports": [port(number)]}),
     };
@@ -66,7 +66,7 @@ pub(crate) fn network_policy_for_operator(
 
 /// Returns the peers that the NetworkPolicy admits: the given `sources`, the operator, and the operator's helper
 /// pods, such as backup pods.
-fn with_operator_peers(
+fn with_operator_pods_allowed(
     sources: &[NetworkPolicyPeer],
     operator_namespace: Option<&str>,
 ) -> Vec<Value> {

@@ -226,7 +226,7 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
 
 /// The base name of the Secret keys `json.crt` and `json.key`, which hold a client certificate without a common name.
 /// It is for clients that log in with a password, such as all clients of etcd's JSON gateway.
-const ANONYMOUS_CERTIFICATE_NAME: &str = "json";
+const ANONYMOUS_CERT_BASE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
 pub(crate) fn client_tls_secret(
@@ -235,14 +235,14 @@ pub(crate) fn client_tls_secret(
     anonymous: Option<&CertKeyPair>,
 ) -> Value {
     let name = desired.identity.client_tls_secret_name();
-    let anonymous = anonymous.map(|pair| (ANONYMOUS_CERTIFICATE_NAME, pair));
+    let anonymous = anonymous.map(|pair| (ANONYMOUS_CERT_BASE_NAME, pair));
     let pairs: Vec<_> = [("tls", &active.user)].into_iter().chain(anonymous).collect();
     let more = [(CA_BUNDLE_KEY, active.authorities.concat())];
     render_secret(desired, &name, &pairs, more)
 }
 
 pub(crate) fn read_anonymous_certificate(secret: &Secret) -> Option<CertKeyPair> {
-    read_key_pair(secret, ANONYMOUS_CERTIFICATE_NAME)
+    read_key_pair(secret, ANONYMOUS_CERT_BASE_NAME)
 }
 
 /// Renders the Secret that holds an EtcdUser's client certificate. The EtcdUser is the Secret's owner.

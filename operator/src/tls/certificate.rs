@@ -49,7 +49,7 @@ impl ExternalCertificate {
     /// Returns the issuer's distinguished name, such as `CN=demo-ca-1`.
     #[must_use]
     pub fn issuer_name(&self) -> Option<String> {
-        inspect_leaf(&self.server.certificate, |it| it.issuer().to_string()).ok()
+        inspect_leaf_certificate(&self.server.certificate, |it| it.issuer().to_string()).ok()
     }
 
     /// Checks that the certificate matches its key, chains to a trusted CA, and is valid at `now` for one of `names`.
@@ -119,7 +119,7 @@ fn describe_verification_error(
     ];
     let message = error.to_string();
     if message.contains("certificate expired") || message.contains("certificate not valid yet") {
-        let wrong = inspect_leaf(&server.certificate, |it| {
+        let wrong = inspect_leaf_certificate(&server.certificate, |it| {
             let (begin, end) = (it.validity().not_before, it.validity().not_after);
             if end.timestamp() < now.as_second() {
                 format!("it expired on {end}")
@@ -143,7 +143,7 @@ pub(super) fn first_name_covered_by_cert(
     certificate: &str,
     names: &[String],
 ) -> Result<ServerName<'static>, TlsError> {
-    let has = inspect_leaf(certificate, collect_alt_names)?;
+    let has = inspect_leaf_certificate(certificate, collect_alt_names)?;
     let is_for = |name: &&String| {
         let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
         has.contains(*name) || wildcard.is_some_and(|it| has.contains(&it))
@@ -168,19 +168,21 @@ pub(super) fn first_name_covered_by_cert(
 }
 
 pub fn expiry_time(certificate: &str) -> Result<Timestamp, TlsError> {
-    let end = inspect_leaf(certificate, |it| it.validity().not_after.timestamp())?;
+    let end = inspect_leaf_certificate(certificate, |it| it.validity().not_after.timestamp())?;
     Timestamp::from_second(end).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
 pub(super) fn validity_start_time(certificate: &str) -> Result<Timestamp, TlsError> {
-    let begin = inspect_leaf(certificate, |it| it.validity().not_before.timestamp())?;
+    let begin = inspect_leaf_certificate(certificate, |it| it.validity().not_before.timestamp())?;
     Timestamp::from_second(begin).map_err(|_| TlsError::NotACertificate("tls.crt"))
 }
 
 /// Whether the certificate has an Ed25519 key. Some clients cannot use such keys: Netty cannot read them, and BoringSSL
 /// (used by gRPC for Python, C++, Ruby and PHP) does not offer Ed25519 in the TLS handshake.
 pub(super) fn has_ed25519_key(certificate: &str) -> bool {
-    let is = inspect_leaf(certificate, |it| it.public_key().algorithm.algorithm == OID_SIG_ED25519);
+    let is = inspect_leaf_certificate(certificate, |it| {
+        it.public_key().algorithm.algorithm == OID_SIG_ED25519
+    });
     is.unwrap_or_default()
 }
 
@@ -191,7 +193,7 @@ pub(super) fn ca_name_suffix(key: &[u8]) -> String {
 
 /// Extracts the EtcdCluster's name from the common name of an operator-generated CA. Returns `None` for any other CA.
 pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
-    let made = inspect_leaf(authority, |it| {
+    let made = inspect_leaf_certificate(authority, |it| {
         let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
         let name = it.subject().iter_common_name().next()?.as_str().ok()?;
         name.strip_suffix(&mark).map(str::to_owned)
@@ -200,7 +202,7 @@ pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
 }
 
 pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, TlsError> {
-    inspect_leaf(certificate, collect_alt_names)
+    inspect_leaf_certificate(certificate, collect_alt_names)
 }
 
 /// The maximum number of certificates to check in a chain. Each certificate is checked against every CA, so without a
@@ -245,7 +247,7 @@ pub(super) fn parse_chain(certificates: &str) -> Result<Vec<CertificateDer<'stat
     all.ok().filter(|all| !all.is_empty()).ok_or(TlsError::NotACertificate("tls.crt"))
 }
 
-pub(super) fn inspect_leaf<T>(
+pub(super) fn inspect_leaf_certificate<T>(
     certificate: &str,
     inspect: impl FnOnce(&X509Certificate<'_>) -> T,
 ) -> Result<T, TlsError> {

@@ -12,7 +12,7 @@ use rustls::{
     sign::Signer,
 };
 
-use super::{CertKeyPair, TlsError, certificate::inspect_leaf};
+use super::{CertKeyPair, TlsError, certificate::inspect_leaf_certificate};
 
 static SUPPORTED_SIGNATURE_ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 4] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, &PKCS_ECDSA_P256_SHA256),
@@ -36,8 +36,9 @@ impl CaSigningKey {
             .iter()
             .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[*scheme])?, *algorithm)))
             .ok_or_else(unusable)?;
-        let public_key =
-            inspect_leaf(&ca.certificate, |it| it.public_key().subject_public_key.data.to_vec())?;
+        let public_key = inspect_leaf_certificate(&ca.certificate, |it| {
+            it.public_key().subject_public_key.data.to_vec()
+        })?;
         Ok(Self { signer, algorithm, public_key })
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             )
         }
     };
-    let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
+    let tls = desired.tls.get_or_insert_with(optional_tls_settings);
     (tls.mode, tls.client_certificates, tls.kept) = (TlsMode::Required, true, Some(why));
 }
 
@@ -67,11 +67,11 @@ pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluste
     }
     let why = "etcd authentication is enabled, and the operator logs in with a certificate. Run `etcdctl \
         auth disable` before turning off TLS or client certificates in spec.tls";
-    let tls = desired.tls.get_or_insert_with(preferred_mode_tls_settings);
+    let tls = desired.tls.get_or_insert_with(optional_tls_settings);
     (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
 }
 
-fn preferred_mode_tls_settings() -> DesiredTls {
+fn optional_tls_settings() -> DesiredTls {
     DesiredTls {
         mode: TlsMode::Preferred,
         client_certificates: true,

@@ -23,7 +23,7 @@ use crate::{
 
 /// The value of a PVC's `etcd.etcd.io/defaults` annotation if the cluster uses etcd's own default settings. The
 /// annotation cannot simply be omitted, because that would look like a PVC from an earlier operator release.
-const BUILT_IN_DEFAULTS_MARKER: &str = "etcd";
+const ETCD_OWN_DEFAULTS_VALUE: &str = "etcd";
 
 /// Fills in defaults for the settings that the spec omits. Adds PVC annotations that record which defaults were used.
 pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live: &LiveObjects) {
@@ -42,7 +42,7 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
         let bytes = volume_bytes_for_quota(desired, live, is_mismatched && is_replaceable);
         desired.options = desired.defaults.fill_in_etcd_options(&desired.options, bytes);
     }
-    let name = desired.defaults.to_annotation_value().unwrap_or(BUILT_IN_DEFAULTS_MARKER);
+    let name = desired.defaults.to_annotation_value().unwrap_or(ETCD_OWN_DEFAULTS_VALUE);
     desired.claims.annotations.insert(ETCD_DEFAULTS_PROFILE_ANNOTATION.to_owned(), name.to_owned());
     let annotation = PVC_REPLACEMENT_ALLOWED_ANNOTATION.to_owned();
     match is_replaceable {
@@ -124,7 +124,7 @@ fn etcd_option_defaults_for_cluster(
     let on_claims =
         claims.find_map(|it| it.annotations().get(ETCD_DEFAULTS_PROFILE_ANNOTATION).cloned());
     match name.or(on_claims) {
-        Some(name) if name == BUILT_IN_DEFAULTS_MARKER => EtcdOptionDefaults::Etcd,
+        Some(name) if name == ETCD_OWN_DEFAULTS_VALUE => EtcdOptionDefaults::Etcd,
         Some(name) => EtcdOptionDefaults::from_annotation_value(&name),
         None if is_joining_external_cluster(cluster) => EtcdOptionDefaults::Joined,
         None if is_new => EtcdOptionDefaults::Bounded,

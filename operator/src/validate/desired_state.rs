@@ -108,12 +108,13 @@ fn peer_tls_of_adopted_pvcs(live: &LiveObjects) -> Option<PeerConnections> {
 mod tests {
     use serde_json::{Value, json};
 
-    use crate::validate::last_valid_spec::check_newer_validation_rules;
+    use crate::validate::last_valid_spec::check_rules_added_in_later_releases;
 
     fn is_accepted(spec: &Value, status: Value, last_valid_spec: Option<&Value>) -> bool {
         let cluster = json!({"metadata": {"name": "demo"}, "spec": spec, "status": status});
         let cluster = serde_json::from_value(cluster).expect("a cluster");
-        check_newer_validation_rules(&cluster, last_valid_spec.and_then(Value::as_object)).is_ok()
+        check_rules_added_in_later_releases(&cluster, last_valid_spec.and_then(Value::as_object))
+            .is_ok()
     }
 
     #[test]

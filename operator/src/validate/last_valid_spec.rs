@@ -66,7 +66,7 @@ pub(crate) fn resolve_valid_spec<'a>(
     let last = text.and_then(|text| serde_json::from_str::<StoredLastValidSpec>(text).ok());
     let last_spec = last.as_ref().map(|it| &it.spec);
     let checked = validate_without_template_hash(cluster, DEFAULT_DOMAIN);
-    let checked = checked.and_then(|_| check_newer_validation_rules(cluster, last_spec));
+    let checked = checked.and_then(|_| check_rules_added_in_later_releases(cluster, last_spec));
     let Err(invalid) = checked else { return Ok(restore_pruned_fields(cluster, last)) };
     let earlier = last.and_then(|last| cluster_with_json_spec(cluster, last.spec));
     let earlier = earlier.filter(|it| validate_without_template_hash(it, DEFAULT_DOMAIN).is_ok());
@@ -76,7 +76,7 @@ pub(crate) fn resolve_valid_spec<'a>(
         // be deleted.
         earlier.spec.storage.retention_policy = RetentionPolicy::Retain;
     }
-    let mut earlier = with_current_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
+    let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
         true => {
             ". Until then, backups are suspended. The new spec asks for encrypted backups, but \
@@ -97,7 +97,7 @@ pub(crate) fn resolve_valid_spec<'a>(
 ///
 /// Ignores errors that `last_valid_spec` also has. Otherwise an operator upgrade could make the spec of a running
 /// cluster invalid, and the operator would stop repairing that cluster.
-pub(super) fn check_newer_validation_rules(
+pub(super) fn check_rules_added_in_later_releases(
     cluster: &EtcdCluster,
     last_valid_spec: Option<&Map<String, Value>>,
 ) -> Result<(), InvalidSpec> {
@@ -131,7 +131,7 @@ fn violations_of_newer_rules(spec: &EtcdClusterSpec) -> Vec<SpecError> {
 ///
 /// Returns `None` if `current` has no encryption settings or has a backup-related error, if `last_valid` has no
 /// backups, or if the copy would be invalid.
-fn with_current_encryption(
+fn with_current_backup_encryption(
     current: &EtcdClusterSpec,
     last_valid: &EtcdCluster,
 ) -> Option<EtcdCluster> {
@@ -397,7 +397,7 @@ mod tests {
         let template = json!({"imagePullSecrets": secrets, "metadata": {"labels": labels}});
         let mut new = cluster(1, json!({"podTemplate": template}));
         new.status = None;
-        let message = check_newer_validation_rules(&new, None).unwrap_err().to_string();
+        let message = check_rules_added_in_later_releases(&new, None).unwrap_err().to_string();
         assert!(
             message.len() < 2000 && message.ends_with("996 more errors are not shown"),
             "{message}"

@@ -25,7 +25,7 @@ pub struct StageLimits {
     pub tries: usize,
 }
 
-struct PassingCommand<'a> {
+struct PassingTestCommand<'a> {
     command: &'a str,
     reached: BTreeSet<usize>,
 }
@@ -46,7 +46,7 @@ pub fn run_stage(
     }
     let caught = parallel_filter_map(survivors, limits.jobs, |id| {
         let reaching = baselines.iter().filter(|it| it.reached.contains(id));
-        for PassingCommand { command, .. } in reaching.take(limits.tries) {
+        for PassingTestCommand { command, .. } in reaching.take(limits.tries) {
             if !run_test_with_env_var(command, "MUTANT", id.to_string().as_ref())? {
                 eprintln!("mutant {id} was caught by the test command: {command}");
                 return Ok(Some((*id, (*command).to_owned())));
@@ -58,7 +58,7 @@ pub fn run_stage(
     Ok(StageResult { name, reached, caught: caught.into_iter().collect() })
 }
 
-fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
+fn run_baseline(command: &str) -> Result<Option<PassingTestCommand<'_>>, Error> {
     let log =
         tempfile::NamedTempFile::new().map_err(Error::wrap_io_error_for(&std::env::temp_dir()))?;
     if !run_test_with_env_var(command, "MUTANT_LOG", log.path().as_ref())? {
@@ -69,7 +69,7 @@ fn run_baseline(command: &str) -> Result<Option<PassingCommand<'_>>, Error> {
     }
     let ids = fs::read_to_string(&log).map_err(Error::wrap_io_error_for(log.path()))?;
     let reached = ids.lines().filter_map(|it| it.parse().ok()).collect();
-    Ok(Some(PassingCommand { command, reached }))
+    Ok(Some(PassingTestCommand { command, reached }))
 }
 
 fn run_test_with_env_var(command: &str, variable: &str, value: &OsStr) -> Result<bool, Error> {

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{Cluster, ObservationWithEndpoint, User};
 
 /// Maps each kind of cluster change to the EtcdCluster spec field that it sets, as a JSON pointer such as `/size`.
-const SPEC_POINTER_BY_CHANGE: [(ClusterChange, &str); 5] = [
+const SPEC_FIELD_BY_CHANGE: [(ClusterChange, &str); 5] = [
     (ClusterChange::Size, "/size"),
     (ClusterChange::Version, "/version"),
     (ClusterChange::Memory, "/resources/limits/memory"),
@@ -80,7 +80,7 @@ pub(super) fn translate_manifest(adapter: &Adapter, etcd_cluster: &Value, image:
 /// Converts a patch of an EtcdCluster's spec into a patch for another operator's resource. `None` if unsupported.
 pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Option<Value> {
     let (change, value) =
-        SPEC_POINTER_BY_CHANGE.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
+        SPEC_FIELD_BY_CHANGE.iter().find_map(|(change, at)| Some((change, spec.pointer(at)?)))?;
     let template = adapter.change.get(change)?;
     Some(template.render(&[("name", name.into()), (change.name(), value.clone())]))
 }

@@ -133,7 +133,7 @@ impl Connector for EtcdEndpointConnector {
         match (reported, external.map(|it| dial(&self.external_dialer, it))) {
             (Some(dialled), None) | (None, Some(dialled)) => dialled,
             (Some(first), Some(second)) => Box::pin(async move {
-                match client_if_serving(first).await {
+                match connect_and_try_read(first).await {
                     Some(client) => Ok(client),
                     None => second.await,
                 }
@@ -146,7 +146,7 @@ impl Connector for EtcdEndpointConnector {
 }
 
 /// Connects to etcd and tries one read. Returns the client if both succeed within `ENDPOINT_PROBE_TIMEOUT`.
-async fn client_if_serving(
+async fn connect_and_try_read(
     connection_attempt: BoxFuture<Result<Client, String>>,
 ) -> Option<Client> {
     let probe = async {

@@ -12,7 +12,7 @@ use super::{UserResult, kubernetes_error};
 
 /// The kinds checked for leftover objects, as `(group, version, kind, plural, is_namespaced)`. Not checked: Events,
 /// which Kubernetes keeps for an hour by design, and Endpoints, which are deleted with their Service.
-const LEFTOVER_CANDIDATE_KINDS: [(&str, &str, &str, &str, bool); 12] = [
+const KINDS_CHECKED_FOR_LEFTOVERS: [(&str, &str, &str, &str, bool); 12] = [
     ("apps", "v1", "StatefulSet", "statefulsets", true),
     ("apps", "v1", "ControllerRevision", "controllerrevisions", true),
     ("", "v1", "Pod", "pods", true),
@@ -59,7 +59,7 @@ pub(super) async fn list_objects(
     let mut objects = Vec::new();
     let (kube, own) = (world.kube(), cluster_api_resource(world.adapter()));
     let clusters = (&*own.group, &*own.version, &*own.kind, &*own.plural, true);
-    let kinds = [clusters].into_iter().chain(LEFTOVER_CANDIDATE_KINDS);
+    let kinds = [clusters].into_iter().chain(KINDS_CHECKED_FOR_LEFTOVERS);
     for (group, version, kind, plural, namespaced) in kinds {
         let gvk = GroupVersionKind::gvk(group, version, kind);
         let resource = ApiResource::from_gvk_with_plural(&gvk, plural);

@@ -15,7 +15,7 @@ use super::User;
 use crate::oracles::ledger::{WriteId, WriteLedger};
 
 const LOST_WRITE_DETECTOR_KEY: &str = "scenarios/ledger";
-const LEDGER_WRITE_INTERVAL: Duration = Duration::from_secs(1);
+const LOST_WRITE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl User {
     /// Starts a background client that detects lost writes. The client stops when the returned ledger is dropped.
@@ -62,7 +62,7 @@ async fn run_lost_write_detector(
                 Err(_) => {}
             }
         }
-        tokio::time::sleep(LEDGER_WRITE_INTERVAL).await;
+        tokio::time::sleep(LOST_WRITE_CHECK_INTERVAL).await;
     }
 }
 

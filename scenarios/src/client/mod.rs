@@ -51,7 +51,7 @@ pub(crate) use cluster::second_cluster_name;
 pub use cluster::{Cluster, VolumeRetention};
 pub(crate) use manual_edits::{CONFIG_MAPS, DISRUPTION_BUDGETS, SECRETS, SERVICES, STATEFUL_SETS};
 pub use objects::UserObject;
-use observe::ClusterCache;
+use observe::ParsedClusterCache;
 use parking_lot::Mutex;
 pub use runner_support::LeftoverObjects;
 
@@ -72,8 +72,8 @@ pub struct User {
     /// The `KIND/NAME/UID` of each object that existed before the scenario's first action.
     before: BTreeSet<String>,
     members: MemberClients,
-    cache: Mutex<ClusterCache>,
-    external_cache: Mutex<ClusterCache>,
+    cache: Mutex<ParsedClusterCache>,
+    external_cache: Mutex<ParsedClusterCache>,
     external_security: Mutex<external_security::ExternalEtcdSecuritySettings>,
     endpoint: Arc<EtcdEndpointConnector>,
     faults: Arc<FaultInjector>,

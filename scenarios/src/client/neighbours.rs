@@ -13,13 +13,13 @@ use simulator::world::World as Kubernetes;
 use super::{Cluster, KubeErrorContext, User, UserResult, endpoint::CLIENT_PORT};
 
 /// The simulated DNS name of the endpoint that accepts connections and never answers.
-const HANGING_HOST: &str = "hanging.test";
+const UNRESPONSIVE_HOST: &str = "hanging.test";
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 
 /// The nesting depth of a spec that is meant to break JSON parsing. serde_json allows 128 levels. That is enough to
 /// parse this EtcdCluster alone, but not inside a list response.
-const DEEP_SPEC_LEVELS: usize = 125;
+const NESTED_SPEC_DEPTH: usize = 125;
 
 impl User {
     pub(crate) async fn create_broken_neighbours(&self, cluster: &Cluster) -> WorldResult {
@@ -38,7 +38,7 @@ impl User {
 
     pub(crate) async fn create_neighbour_with_nested_spec(&self, cluster: &Cluster) -> WorldResult {
         // The spec itself is the first level.
-        let nested = (1..DEEP_SPEC_LEVELS).fold(json!(1), |inner, _| json!({"a": inner}));
+        let nested = (1..NESTED_SPEC_DEPTH).fold(json!(1), |inner, _| json!({"a": inner}));
         self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await
     }
 
@@ -60,7 +60,8 @@ impl User {
         }
         for number in 0..count {
             let suffix = format!("hanging-{number}");
-            self.create_neighbour(cluster, &suffix, bootstrap_join_patch(HANGING_HOST)).await?;
+            self.create_neighbour(cluster, &suffix, bootstrap_join_patch(UNRESPONSIVE_HOST))
+                .await?;
         }
         Ok(())
     }
@@ -119,7 +120,7 @@ async fn start_hanging_endpoint(kubernetes: &Kubernetes) -> io::Result<()> {
     let net = Arc::clone(kubernetes.net());
     let host = net.add_host("hanging")?;
     let mut listener = net.bind(host, CLIENT_PORT).await?;
-    kubernetes.resolver().add_static_entry(HANGING_HOST, net.ip(host));
+    kubernetes.resolver().add_static_entry(UNRESPONSIVE_HOST, net.ip(host));
     let accept_connections = async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             // Reading to the end releases the connection once the operator gives up.

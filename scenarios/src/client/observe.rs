@@ -25,7 +25,7 @@ use super::{ClusterAndPods, KubeErrorContext, User, UserResult};
 
 /// A cluster's objects as stored in the simulated API server.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RawClusterObjects {
+pub(super) struct UnparsedClusterObjects {
     pub(super) cluster: Option<Arc<Value>>,
     pub(super) pods: Vec<Arc<Value>>,
     /// All PVCs in the namespace.
@@ -34,11 +34,11 @@ pub(super) struct RawClusterObjects {
 
 impl User {
     /// Reads a cluster's objects directly from the simulated API server. Returns `None` if Kubernetes is not simulated.
-    pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<RawClusterObjects> {
+    pub(super) fn read_simulated_objects(&self, cluster: &str) -> Option<UnparsedClusterObjects> {
         self.world.kubernetes()?.with_api_server_state(|api| {
             let (api_version, kind) = cluster_kind(self.world.adapter());
             let kind = api.resource_of_kind(api_version, kind)?;
-            Some(RawClusterObjects {
+            Some(UnparsedClusterObjects {
                 cluster: api.get(&kind, NAMESPACE, cluster),
                 pods: api.list(&PODS, Some(NAMESPACE)),
                 claims: api.list(&PERSISTENT_VOLUME_CLAIMS, Some(NAMESPACE)),
@@ -47,7 +47,7 @@ impl User {
     }
 }
 
-impl RawClusterObjects {
+impl UnparsedClusterObjects {
     fn has_same_object_versions(&self, other: &Self) -> bool {
         let same = |ours: &[Arc<Value>], theirs: &[Arc<Value>]| {
             let pairs = || ours.iter().zip(theirs);
@@ -61,17 +61,17 @@ impl RawClusterObjects {
 
 /// Caches the last parsed cluster together with the objects it was parsed from.
 #[derive(Default)]
-pub(super) struct ClusterCache {
-    last: Option<(RawClusterObjects, ClusterAndPods)>,
+pub(super) struct ParsedClusterCache {
+    last: Option<(UnparsedClusterObjects, ClusterAndPods)>,
     pods: ParseCache<core::Pod>,
     claims: ParseCache<core::PersistentVolumeClaim>,
 }
 
-impl ClusterCache {
+impl ParsedClusterCache {
     /// Parses the cluster's objects, or returns the cached result if they are unchanged.
     pub(super) fn parse_or_reuse_cluster(
         &mut self,
-        stored: RawClusterObjects,
+        stored: UnparsedClusterObjects,
         cluster: &str,
         adapter: Option<&Adapter>,
     ) -> UserResult<ClusterAndPods> {
@@ -241,15 +241,15 @@ mod tests {
 
     #[test]
     fn changed_objects_are_parsed_again() {
-        let stored = |ready: u32| RawClusterObjects {
+        let stored = |ready: u32| UnparsedClusterObjects {
             cluster: Some(Arc::new(serde_json::json!({
                 "apiVersion": "etcd.etcd.io/v1alpha1", "kind": "EtcdCluster",
                 "metadata": {"name": "demo", "uid": "u"}, "status": {"readyReplicas": ready},
             }))),
-            ..RawClusterObjects::default()
+            ..UnparsedClusterObjects::default()
         };
         let ready = |parsed: ClusterAndPods| parsed.0.map(|(resource, _)| resource.ready);
-        let (mut cache, first) = (ClusterCache::default(), stored(1));
+        let (mut cache, first) = (ParsedClusterCache::default(), stored(1));
         let read = cache.parse_or_reuse_cluster(first.clone(), "demo", None).expect("readable");
         assert_eq!(ready(read), Some(1));
         let again = cache.parse_or_reuse_cluster(first, "demo", None).expect("readable");

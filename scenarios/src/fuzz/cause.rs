@@ -47,7 +47,7 @@ impl FailureCause {
             if INVARIANTS_GROUPED_BY_MESSAGE.contains(&violation.invariant) {
                 what = format!("{what}: {}", normalize_message(&violation.evidence));
             }
-            let offending = context.offending_call(violation);
+            let offending = context.call_causing_violation(violation);
             let rule = offending.and_then(|call| call.rule.clone());
             return Self { verdict, what, rule, call: offending.map(|call| call.kind.clone()) };
         }
@@ -142,7 +142,7 @@ impl OperatorActivityLog {
         }
     }
 
-    fn offending_call(&self, violation: &Violation) -> Option<&DestructiveCallWithRule> {
+    fn call_causing_violation(&self, violation: &Violation) -> Option<&DestructiveCallWithRule> {
         let mut calls = self.calls.iter();
         calls.rfind(|call| call.seen_at <= violation.at && violation.evidence.contains(&call.text))
     }

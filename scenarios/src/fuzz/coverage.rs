@@ -9,7 +9,7 @@ use crate::report::log_capture::LoggedPlan;
 
 /// The planner's reasons for waiting (`Waiting` variants) that `--require-coverage` ignores. Each is paired with why no
 /// generated scenario can trigger it.
-const COVERAGE_EXEMPT_WAITING_REASONS: &[(&str, &str)] = &[
+const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
         "ForeignMember",
         "this happens when a peer URL is changed with `etcdctl member update`, \
@@ -37,7 +37,7 @@ pub struct PlannerCoverage {
 
 /// Coverage of one category: planner rules, actions or waiting reasons.
 #[derive(Debug, Serialize)]
-pub(crate) struct CategoryCoverage<'a> {
+pub(crate) struct PlannerCategoryCoverage<'a> {
     #[serde(skip)]
     pub title: &'static str,
     pub total: usize,
@@ -72,7 +72,7 @@ impl PlannerCoverage {
         *self == Self::default()
     }
 
-    pub(crate) fn coverage_by_category(&self) -> [CategoryCoverage<'_>; 3] {
+    pub(crate) fn coverage_by_category(&self) -> [PlannerCategoryCoverage<'_>; 3] {
         let (rules, waiting) = (Vec::from_iter(rule_names()), &self.waiting_reasons);
         [
             build_category_coverage("planner rules", &rules, &self.rules, &[]),
@@ -81,7 +81,7 @@ impl PlannerCoverage {
                 "waiting reasons",
                 Waiting::NAMES,
                 waiting,
-                COVERAGE_EXEMPT_WAITING_REASONS,
+                UNTESTABLE_WAIT_REASONS,
             ),
         ]
     }
@@ -96,12 +96,12 @@ fn build_category_coverage<'a>(
     names: &[&'static str],
     reached: &'a BTreeMap<String, u64>,
     exemptions: &[(&'static str, &'static str)],
-) -> CategoryCoverage<'a> {
+) -> PlannerCategoryCoverage<'a> {
     let exempt = exemptions.iter().copied().filter(|(name, _)| !reached.contains_key(*name));
     let exempt: BTreeMap<_, _> = exempt.collect();
     let is_missing = |name: &&str| !reached.contains_key(*name) && !exempt.contains_key(*name);
     let never_reached = names.iter().copied().filter(is_missing).collect();
-    CategoryCoverage { title, total: names.len(), reached, never_reached, exempt }
+    PlannerCategoryCoverage { title, total: names.len(), reached, never_reached, exempt }
 }
 
 pub(super) fn add_counts(sum: &mut BTreeMap<String, u64>, more: &BTreeMap<String, u64>) {
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn every_exemption_names_a_waiting_reason() {
-        for (name, _) in COVERAGE_EXEMPT_WAITING_REASONS {
+        for (name, _) in UNTESTABLE_WAIT_REASONS {
             assert!(Waiting::NAMES.contains(name), "{name}");
         }
     }

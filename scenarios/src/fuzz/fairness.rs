@@ -24,7 +24,7 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
         return super::unscripted::check_scenario_is_passable(scenario);
     }
     let is_approved = scenario.instructions().any(|it| *it == APPROVE_RECOVERY.to_instruction());
-    let mut state = FairnessChecker {
+    let mut state = PassableScenarioChecker {
         state: ScenarioState::new(&scenario.cluster, scenario.traffic.is_some(), &[]),
         may_be_faulty: false,
         lost: 0,
@@ -71,7 +71,7 @@ fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     }
 }
 
-struct FairnessChecker {
+struct PassableScenarioChecker {
     state: ScenarioState,
     /// Whether a fault may still be active or pending.
     may_be_faulty: bool,
@@ -82,7 +82,7 @@ struct FairnessChecker {
     may_lose_quorum: bool,
 }
 
-impl FairnessChecker {
+impl PassableScenarioChecker {
     fn check_instruction(&mut self, instruction: &Instruction) -> Result<(), &'static str> {
         match instruction {
             Instruction::Do(Action::Strike(scheduled)) => {

@@ -82,7 +82,7 @@ impl<'a> FaultInjectionTracker<'a> {
                 }
             }
             RunEvent::Marked(mark) if mark.about == User => {
-                self.advance_to_action(&mark.what, mark.at)
+                self.mark_executed_up_to(&mark.what, mark.at)
             }
             RunEvent::Marked(mark) if matches!(mark.about, Fault | FaultBegins) => {
                 let injection = (mark.at, mark.what.clone());
@@ -95,7 +95,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     /// Records that the run has reached `action`. Marks that instruction and all earlier ones as executed.
-    fn advance_to_action(&mut self, action: &str, executed_at: Duration) {
+    fn mark_executed_up_to(&mut self, action: &str, executed_at: Duration) {
         let (done, started) = (self.executed_by.len(), self.steps_began.len());
         let mut ahead = self.lines[done..].iter().take_while(|(step, _)| *step < started);
         let found = ahead.position(|(_, line)| {
@@ -117,7 +117,7 @@ impl<'a> FaultInjectionTracker<'a> {
                 && confirm_operator_kill_happened(scheduled, &mut kills)
             {
                 landings.landed += 1;
-            } else if self.was_due(scheduled, index) {
+            } else if self.was_fault_due(scheduled, index) {
                 landings.missed += 1;
             } else {
                 landings.not_due += 1;
@@ -134,7 +134,7 @@ impl<'a> FaultInjectionTracker<'a> {
     }
 
     /// Whether the fault at instruction index `fault_index` should have been injected before the run ended.
-    fn was_due(&self, scheduled: &ScheduledFault, fault_index: usize) -> bool {
+    fn was_fault_due(&self, scheduled: &ScheduledFault, fault_index: usize) -> bool {
         let Some(scheduled_by) = self.executed_by.get(fault_index) else { return false };
         let ran_to_its_end = self.executed_by.len() == self.lines.len();
         let mut later = self.lines[fault_index..self.executed_by.len()].iter();

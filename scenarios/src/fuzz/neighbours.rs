@@ -27,7 +27,7 @@ const NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
 
 /// How many extra EtcdClusters a scenario creates that try to join an unresponsive etcd endpoint. The count is low, and
 /// their specs are small, because each cluster costs CPU time for the whole run.
-const HANGING_NEIGHBOUR_COUNT: u32 = 2;
+const HANGING_JOIN_CLUSTER_COUNT: u32 = 2;
 
 /// Occasionally extends the scenario's first step to create faulty EtcdClusters (*neighbours*) in another namespace.
 pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
@@ -48,7 +48,7 @@ pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenar
         _ => {
             vec![
                 CREATE_CLUSTERS_WITH_HANGING_JOIN
-                    .to_instruction_with_args([SlotValue::Number(HANGING_NEIGHBOUR_COUNT)]),
+                    .to_instruction_with_args([SlotValue::Number(HANGING_JOIN_CLUSTER_COUNT)]),
             ]
         }
     };

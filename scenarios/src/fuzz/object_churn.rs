@@ -28,7 +28,8 @@ pub fn churn_above_baseline(
     baseline: &BTreeMap<String, CreateDeleteCounts>,
     observed: &BTreeMap<String, CreateDeleteCounts>,
 ) -> Vec<String> {
-    let (baseline, observed) = (sum_by_masked_name(baseline), sum_by_masked_name(observed));
+    let (baseline, observed) =
+        (sum_by_name_ignoring_ids(baseline), sum_by_name_ignoring_ids(observed));
     let (usually, in_all) = (sum_by_kind(&baseline), sum_by_kind(&observed));
     let mut more = Vec::new();
     for (object, churn) in observed {
@@ -49,11 +50,11 @@ pub fn churn_above_baseline(
     more
 }
 
-fn sum_by_masked_name(churn: &ChurnCounts) -> ChurnCounts {
+fn sum_by_name_ignoring_ids(churn: &ChurnCounts) -> ChurnCounts {
     sum_by_key(churn, |object| {
         let (kind, name) = object.split_once(' ').unwrap_or_default();
         let counts = COMPARED_RESOURCE_KINDS.contains(&kind);
-        counts.then(|| format!("{kind} {}", mask_ids(name)))
+        counts.then(|| format!("{kind} {}", mask_cluster_id(name)))
     })
 }
 
@@ -79,7 +80,7 @@ fn sum_by_key(churn: &ChurnCounts, group_key: impl Fn(&str) -> Option<String>) -
 }
 
 /// Masks the cluster ID in an object name: `data-25d1ea5d-demo-3` becomes `data-#-demo-3`.
-fn mask_ids(name: &str) -> String {
+fn mask_cluster_id(name: &str) -> String {
     let is_id = |word: &str| word.len() == 8 && word.chars().all(|c| c.is_ascii_hexdigit());
     let words = name.split('-').map(|word| if is_id(word) { "#" } else { word });
     words.collect::<Vec<_>>().join("-")

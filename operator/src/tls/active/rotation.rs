@@ -63,8 +63,9 @@ impl ActiveCertificates {
     ) -> Result<Self, TlsError> {
         let next = self.with_renewed_leaf_certificates(desired)?;
         // Members and clients keep presenting their old certificates for a while.
-        let is_settled =
-            next == *self && self.has_propagation_delay_elapsed(desired) && desired.members_show;
+        let is_settled = next == *self
+            && self.has_ca_bundle_had_time_to_propagate(desired)
+            && desired.members_show;
         let merge =
             |earlier: &[String], all: Vec<String>, presented: &[&CertKeyPair], is_kept: bool| {
                 let signs = |it: &String| {
@@ -153,7 +154,7 @@ impl ActiveCertificates {
         })
     }
 
-    fn has_propagation_delay_elapsed(&self, desired: &DesiredCertificates<'_>) -> bool {
+    fn has_ca_bundle_had_time_to_propagate(&self, desired: &DesiredCertificates<'_>) -> bool {
         desired.now.duration_since(self.changed) >= CA_BUNDLE_PROPAGATION_DELAY
     }
 
@@ -172,6 +173,6 @@ impl ActiveCertificates {
         let signers = desired.cas_for_verifying_server();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));
         let has_expired = expiry_time(&self.server.certificate)? <= desired.now;
-        Ok(are_trusted && self.has_propagation_delay_elapsed(desired) || has_expired)
+        Ok(are_trusted && self.has_ca_bundle_had_time_to_propagate(desired) || has_expired)
     }
 }

@@ -8,7 +8,7 @@ use sha1::{Digest, Sha1};
 
 use super::{
     ActiveCertificates, CertKeyPair, TlsClient, TlsError,
-    certificate::{inspect_leaf, is_chain_signed_by},
+    certificate::{inspect_leaf_certificate, is_chain_signed_by},
     hex, read_bundle,
 };
 
@@ -175,7 +175,7 @@ impl JoinCredentials {
 
     /// Returns the subjects of the joined cluster's client CAs, such as `CN=etcd-ca`.
     pub(crate) fn client_ca_names(&self) -> Vec<String> {
-        let name = |ca: &String| inspect_leaf(ca, |it| it.subject().to_string()).ok();
+        let name = |ca: &String| inspect_leaf_certificate(ca, |it| it.subject().to_string()).ok();
         self.cas.clients.iter().filter_map(name).collect()
     }
 
@@ -214,7 +214,7 @@ fn parse_bundle(key: &'static str, file: &[u8]) -> Result<Vec<String>, InvalidJo
         return Err(InvalidJoinSecret::BundleTooLarge(key));
     }
     let all: Vec<String> = entries.into_iter().map(|it| it.pem).collect();
-    let is_valid = all.iter().all(|it| inspect_leaf(it, |_| ()).is_ok());
+    let is_valid = all.iter().all(|it| inspect_leaf_certificate(it, |_| ()).is_ok());
     is_valid.then_some(all).ok_or(InvalidJoinSecret::NotABundle(key))
 }
 

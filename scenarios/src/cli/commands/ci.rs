@@ -26,7 +26,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
     let verdict = counted.fold(Verdict::Pass, Verdict::worse);
     println!("\nfuzzing for {}:", options.lasting);
     let suite = Some(SuiteResult::from_reports(&reports));
-    let role = fuzz::CampaignRole::Shard { folder: options.out.clone(), suite };
+    let role = fuzz::FuzzCampaignMode::Shard { folder: options.out.clone(), suite };
     let campaign = fuzz::run_campaign(&campaign_options, role)?;
     let page = summary::render_markdown(&reports, &campaign.found, campaign.runs) + &campaign.notes;
     publish_summary(&options.out, &page)?;

@@ -20,7 +20,7 @@ use crate::{
 
 pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, CommandError> {
     library::find(&options.scenario)?;
-    let folder = tempfile::tempdir().map_err(io_error_mapper("create a directory for traces"))?;
+    let folder = tempfile::tempdir().map_err(wrap_io_error("create a directory for traces"))?;
     let mut progress = ProgressSpinner::on_stderr();
     let mut seeds_by_hash: BTreeMap<String, u64> = BTreeMap::new();
     for seed in 1..=options.seeds {
@@ -52,7 +52,7 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
     Ok(Verdict::Pass)
 }
 
-fn io_error_mapper(operation: &'static str) -> impl FnOnce(io::Error) -> CommandError {
+fn wrap_io_error(operation: &'static str) -> impl FnOnce(io::Error) -> CommandError {
     move |error| operation_error(format!("{operation}: {error}"))
 }
 
@@ -67,22 +67,20 @@ fn run_twice(
 }
 
 fn spawn_run(scenario: &str, seed: u64, trace: &Path) -> Result<Child, CommandError> {
-    Command::new(
-        std::env::current_exe().map_err(io_error_mapper("find this program's executable"))?,
-    )
-    .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
-    .arg("--trace")
-    .arg(trace)
-    .stdin(Stdio::null())
-    .stdout(Stdio::piped())
-    .stderr(Stdio::inherit())
-    .spawn()
-    .map_err(io_error_mapper("start a run"))
+    Command::new(std::env::current_exe().map_err(wrap_io_error("find this program's executable"))?)
+        .args(["run", scenario, "--world", "sim", "--json", "--seed", &seed.to_string()])
+        .arg("--trace")
+        .arg(trace)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::inherit())
+        .spawn()
+        .map_err(wrap_io_error("start a run"))
 }
 
 /// Waits for the `child` process that runs a scenario, and returns the hash of its event trace, even if the run failed.
 fn wait_for_trace_hash(child: Child, seed: u64) -> Result<String, CommandError> {
-    let output = child.wait_with_output().map_err(io_error_mapper("read a run's output"))?;
+    let output = child.wait_with_output().map_err(wrap_io_error("read a run's output"))?;
     let document: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let hash = document["runs"][0]["trace_hash"].as_str();
     hash.map(str::to_owned).ok_or_else(|| {

@@ -45,7 +45,8 @@ pub(super) fn run(options: &PlantedBugsArgs) -> Result<Verdict, CommandError> {
     let walk = walk.map_err(|error| CommandError::Cannot(error.to_string()))?;
     let files = library::all_built_in().map_err(|error| CommandError::Cannot(error.to_string()))?;
     let kinds = Fault::one_of_each_kind();
-    let mut search = BugSearch { walk: walk.scenario, files, kinds, passes: BTreeMap::new() };
+    let mut search =
+        PlantedBugSearch { walk: walk.scenario, files, kinds, passes: BTreeMap::new() };
     let mut scores = Vec::new();
     for bug in chosen {
         let score = search.search_for_bug(bug, options);
@@ -112,7 +113,7 @@ fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, 
 }
 
 /// Searches for scenarios that fail with a planted bug and pass with the unmodified operator.
-struct BugSearch {
+struct PlantedBugSearch {
     walk: Scenario,
     files: Vec<NamedScenario>,
     kinds: Vec<Fault>,
@@ -129,7 +130,7 @@ struct RunThatDetectedBug {
     failed: FuzzRunResult,
 }
 
-impl BugSearch {
+impl PlantedBugSearch {
     /// Returns the scenario that `scenario_id` identifies.
     ///
     /// - 0: a scaling scenario without faults.

@@ -12,7 +12,8 @@ use chaos::{
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, expect_condition, expect_eventually, push_heal_all_faults, wait_instruction,
+    ScenarioGenerator, expect_condition, expect_within_convergence_timeout, push_heal_all_faults,
+    wait_instruction,
 };
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
@@ -91,7 +92,9 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn delete_and_restore_step(&mut self) -> Step {
         let mut instructions = self.backup_instructions();
         self.push_action(&mut instructions, DELETE.to_instruction());
-        instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
+        instructions.extend(expect_within_convergence_timeout(|within| Expectation::NothingLeft {
+            within,
+        }));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), false, false));
         self.push_action(&mut instructions, CREATE_FROM_BACKUP.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
@@ -99,7 +102,9 @@ impl ScenarioGenerator {
         if self.random.random_bool(REPEAT_RESTORE_PROBABILITY) {
             // Reapplies the manifest of the first restore, as GitOps would.
             self.push_action(&mut instructions, DELETE.to_instruction());
-            instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
+            instructions.extend(expect_within_convergence_timeout(|within| {
+                Expectation::NothingLeft { within }
+            }));
             self.push_action(&mut instructions, RECREATE_FROM_MANIFEST.to_instruction());
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
@@ -112,7 +117,9 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn recreate_with_volumes_step(&mut self) -> Step {
         let mut instructions = vec![Instruction::Expect(Expectation::WritesReadable)];
         self.push_action(&mut instructions, DELETE.to_instruction());
-        instructions.extend(expect_eventually(|within| Expectation::OnlyVolumesLeft { within }));
+        instructions.extend(expect_within_convergence_timeout(|within| {
+            Expectation::OnlyVolumesLeft { within }
+        }));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(5), false, false));
         self.push_action(&mut instructions, CREATE.to_instruction());
         self.push_short_wait(&mut instructions);
@@ -127,7 +134,9 @@ impl ScenarioGenerator {
         let mut instructions = self.backup_instructions();
         if self.random.random_bool(BACKUP_STATUS_LOSS_PROBABILITY) {
             self.push_action(&mut instructions, RECREATE_BACKUP_OBJECTS.to_instruction());
-            instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
+            instructions.extend(expect_within_convergence_timeout(|within| {
+                Expectation::BackedUp { within }
+            }));
         }
         let again = self.random.random_bool(REPEAT_RESTORE_PROBABILITY);
         for _ in 0..=u32::from(again) {
@@ -135,7 +144,9 @@ impl ScenarioGenerator {
             self.push_action(&mut instructions, RESTORE_IN_PLACE.to_instruction());
             instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
             push_heal_all_faults(&mut instructions);
-            instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
+            instructions.extend(expect_within_convergence_timeout(|within| {
+                Expectation::Restored { within }
+            }));
             self.push_convergence_checks(&mut instructions, false);
             instructions.push(Instruction::Expect(Expectation::BackupReadable));
         }
@@ -160,7 +171,8 @@ impl ScenarioGenerator {
         self.push_action(&mut instructions, RESTORE_TO_TARGET.to_instruction());
         instructions.extend(wait_instruction(self.random.random_range(3..=9) * 5_000));
         push_heal_all_faults(&mut instructions);
-        instructions.extend(expect_eventually(|within| Expectation::Restored { within }));
+        instructions
+            .extend(expect_within_convergence_timeout(|within| Expectation::Restored { within }));
         self.push_convergence_checks(&mut instructions, false);
         Step { title: "point-in-time recovery".to_owned(), instructions }
     }
@@ -178,14 +190,13 @@ impl ScenarioGenerator {
         self.push_enable_continuous_backup(&mut instructions);
         let survivors = self.desired_size() / 2 + 1..self.desired_size();
         instructions.extend(
-            survivors
-                .filter_map(|ordinal| self.lasting_member_fault_instruction("cut off", ordinal)),
+            survivors.filter_map(|ordinal| self.member_fault_until_healed("cut off", ordinal)),
         );
         instructions.extend(wait_instruction(3_000));
         instructions.push(FILL_DATABASE.to_instruction_with_args([SlotValue::Number(1)]));
         self.push_action(&mut instructions, RECORD_RESTORE_TARGET.to_instruction());
         instructions.extend(wait_instruction(15_000));
-        instructions.extend(self.majority_loss_faults());
+        instructions.extend(self.faults_destroying_majority());
         instructions.extend(wait_instruction(POD_TERMINATION_DELAY_MS));
         push_heal_all_faults(&mut instructions);
         self.push_quorum_recovery(&mut instructions);
@@ -209,7 +220,7 @@ impl ScenarioGenerator {
         if self.desired_size() < 3 || !self.random.random_bool(LAGGING_MEMBER_PROBABILITY) {
             return Vec::new();
         }
-        self.lasting_member_fault_instruction("cut off", 2)
+        self.member_fault_until_healed("cut off", 2)
             .into_iter()
             .chain(wait_instruction(3_000))
             .collect()
@@ -230,19 +241,20 @@ impl ScenarioGenerator {
             self.push_action(&mut instructions, REMOVE_POD_QUOTA.to_instruction());
         }
         push_heal_all_faults(&mut instructions);
-        instructions.extend(expect_eventually(|within| Expectation::BackedUp { within }));
+        instructions
+            .extend(expect_within_convergence_timeout(|within| Expectation::BackedUp { within }));
         instructions
     }
 
     /// Generates a step that destroys a majority of the members and their volumes. The simulated user then approves the
     /// quorum recovery that the EtcdCluster's status recommends.
     fn quorum_loss_step(&mut self) -> Step {
-        let mut instructions = self.majority_loss_faults();
+        let mut instructions = self.faults_destroying_majority();
         self.push_quorum_recovery(&mut instructions);
         Step { title: "quorum is lost".to_owned(), instructions }
     }
 
-    fn majority_loss_faults(&self) -> Vec<Instruction> {
+    fn faults_destroying_majority(&self) -> Vec<Instruction> {
         let lost = Fault::from_name("delete the pod and the volume of");
         let lose = |ordinal| {
             let (trigger, fault) =
@@ -282,5 +294,8 @@ impl ScenarioGenerator {
 
 /// Builds an expectation that `text` appears in a reason or message of the cluster's status.
 pub(super) fn expect_status_contains(text: &str) -> Option<Instruction> {
-    expect_eventually(|within| Expectation::StatusNames { text: text.to_owned(), within })
+    expect_within_convergence_timeout(|within| Expectation::StatusNames {
+        text: text.to_owned(),
+        within,
+    })
 }

@@ -10,8 +10,8 @@ use chaos::invariants::pause_is_respected::PAUSE_GRACE_PERIOD;
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, expect_eventually, push_heal_all_faults,
-    wait_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, expect_within_convergence_timeout,
+    push_heal_all_faults, wait_instruction,
 };
 use crate::scenario::{
     Expectation, Instruction, Step,
@@ -42,10 +42,10 @@ impl ScenarioGenerator {
     /// Generates a step that pauses the cluster, injects faults, changes `spec.size`, and then resumes.
     pub(in crate::fuzz) fn paused_cluster_step(&mut self) -> Step {
         let mut instructions = vec![PAUSE.to_instruction()];
-        instructions.extend(pause_grace_period_wait());
+        instructions.extend(wait_for_pause_to_take_effect());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_random_size_change(&mut instructions);
-        instructions.extend(self.random_wait());
+        instructions.extend(self.random_wait_instruction());
         instructions.push(RESUME.to_instruction());
         self.push_convergence_checks(&mut instructions, true);
         Step { title: "pause and resume".to_owned(), instructions }
@@ -55,10 +55,10 @@ impl ScenarioGenerator {
     /// restart, which then runs under faults.
     pub(in crate::fuzz) fn restart_approval_step(&mut self) -> Step {
         let mut instructions = vec![REQUIRE_RESTART_APPROVAL.to_instruction()];
-        instructions.extend(pause_grace_period_wait());
+        instructions.extend(wait_for_pause_to_take_effect());
         // No other edit uses this value, so it always changes the spec.
         instructions.push(LIMIT_MEMORY.to_instruction_with_args([SlotValue::Number(768)]));
-        instructions.extend(self.random_wait());
+        instructions.extend(self.random_wait_instruction());
         instructions.push(APPROVE_RESTARTS.to_instruction());
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(10), true, false));
         self.push_convergence_checks(&mut instructions, true);
@@ -74,8 +74,7 @@ impl ScenarioGenerator {
     ///
     /// The kubelet stays stopped, so the next step must heal that fault.
     pub(in crate::fuzz) fn blocked_eviction_step(&mut self) -> Option<Step> {
-        let mut instructions =
-            vec![self.lasting_member_fault_instruction("stop the kubelet of", 0)?];
+        let mut instructions = vec![self.member_fault_until_healed("stop the kubelet of", 0)?];
         instructions.extend(wait_instruction(POD_NOT_READY_DELAY_MS));
         self.push_action(
             &mut instructions,
@@ -93,7 +92,7 @@ impl ScenarioGenerator {
     pub(in crate::fuzz) fn ca_rotation_step(&mut self) -> Step {
         let mut instructions = self.pick_random_faults(2, Duration::from_secs(20), true, false);
         self.push_action(&mut instructions, DELETE_CA_SECRET.to_instruction());
-        instructions.extend(self.random_wait());
+        instructions.extend(self.random_wait_instruction());
         push_heal_all_faults(&mut instructions);
         let forgets =
             self.random.random_bool(OLD_CA_REMOVAL_PROBABILITY).then_some(OLD_CA_REMOVAL_DELAY_MS);
@@ -104,15 +103,18 @@ impl ScenarioGenerator {
             push_heal_all_faults(&mut instructions);
         }
         let count = self.desired_size();
-        instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
+        instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
+            count,
+            within,
+        }));
         Step { title: "CA rotation".to_owned(), instructions }
     }
 
-    fn random_wait(&mut self) -> Option<Instruction> {
+    fn random_wait_instruction(&mut self) -> Option<Instruction> {
         wait_instruction(self.random.random_range(3..=20) * 1_000)
     }
 }
 
-fn pause_grace_period_wait() -> Option<Instruction> {
+fn wait_for_pause_to_take_effect() -> Option<Instruction> {
     wait_instruction((PAUSE_GRACE_PERIOD.as_secs() + 1) * 1_000)
 }

@@ -20,7 +20,7 @@ use rand::{Rng, rngs::SmallRng};
 use simulator::{determinism::Seed, kubernetes::control_plane::VolumeTopology};
 
 pub(super) use self::migration::randomize_join_settings;
-use self::triggers::{KEEP_UNTRIGGERED_FAULT_PROBABILITY, ResizeDirection};
+use self::triggers::{ResizeDirection, UNLIKELY_TRIGGER_PROBABILITY};
 use super::swarm::FaultGenerator;
 use crate::scenario::{
     Action, Cluster, Condition, EtcdVersion, Expectation, Instruction, Step,
@@ -222,7 +222,9 @@ impl ScenarioGenerator {
                 instructions.extend(wait_instruction(10_000));
                 push_heal_all_faults(&mut instructions);
             }
-            instructions.extend(expect_eventually(|within| Expectation::NothingLeft { within }));
+            instructions.extend(expect_within_convergence_timeout(|within| {
+                Expectation::NothingLeft { within }
+            }));
         }
         if instructions.is_empty() {
             instructions.extend(wait_instruction(1_000));
@@ -259,7 +261,7 @@ impl ScenarioGenerator {
                 continue;
             }
             if !self.resizes.will_trigger(&scheduled)
-                && !self.swarm.random_bool(KEEP_UNTRIGGERED_FAULT_PROBABILITY)
+                && !self.swarm.random_bool(UNLIKELY_TRIGGER_PROBABILITY)
             {
                 continue;
             }
@@ -278,7 +280,7 @@ impl ScenarioGenerator {
 
     /// Returns an instruction that injects fault `kind` into member `ordinal`, to last until the next `heal
     /// everything`. Returns `None` if `kind` is disabled.
-    fn lasting_member_fault_instruction(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
+    fn member_fault_until_healed(&self, kind: &str, ordinal: u32) -> Option<Instruction> {
         let fault = self.swarm.allowed_kind(kind)?.with_target(FaultTarget::Ordinal(ordinal));
         let fault = fault.with_duration(Span::from_millis(1_200_000)?);
         // Delayed by 1 ms, because an immediate fault fails the run if the member's pod is missing.
@@ -300,21 +302,24 @@ impl ScenarioGenerator {
             instructions.extend(expect_condition(Condition::Ready));
         }
         self.runs_version |= count > 0;
-        instructions.extend(expect_eventually(|within| Expectation::Members { count, within }));
+        instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
+            count,
+            within,
+        }));
         if let Some(lasting) = Span::from_millis(REQUIRED_STABLE_PERIOD_MS).filter(|_| stays) {
             instructions.push(Instruction::Expect(Expectation::Stays { count, lasting }));
         }
     }
 }
 
-fn expect_eventually(
+fn expect_within_convergence_timeout(
     expectation_with_timeout: impl FnOnce(Span) -> Expectation,
 ) -> Option<Instruction> {
     Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation_with_timeout).map(Instruction::Expect)
 }
 
 fn expect_condition(kind: Condition) -> Option<Instruction> {
-    expect_eventually(|within| Expectation::Condition { kind, holds: true, within })
+    expect_within_convergence_timeout(|within| Expectation::Condition { kind, holds: true, within })
 }
 
 /// Appends a `heal everything` instruction, after a wait that lets delayed faults fire. Healing would cancel them.

@@ -10,7 +10,7 @@ use chaos::{
 
 /// The probability of scheduling a fault whose trigger, such as "a learner exists", is not expected in the current
 /// step. The trigger can still occur during a repair or a restore.
-pub(super) const KEEP_UNTRIGGERED_FAULT_PROBABILITY: f64 = 0.1;
+pub(super) const UNLIKELY_TRIGGER_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResizeDirection {

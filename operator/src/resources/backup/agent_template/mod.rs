@@ -54,7 +54,7 @@ pub(super) fn labels_distinct_from_members(
     let mut beside = template.metadata.labels.clone();
     beside.retain(|key, _| is_third_party_tool_label(key));
     beside.extend(agent_labels.clone());
-    let selected = selector_match_counter(template, member_labels);
+    let selected = scheduling_selector_counter(template, member_labels);
     let all = merged_labels(template, agent_labels);
     for (key, value) in all.iter().filter(|(key, _)| !key.starts_with(OPERATOR_LABEL_PREFIX)) {
         let mut other = beside.clone();
@@ -71,7 +71,7 @@ pub(super) fn labels_distinct_from_members(
 
 /// Returns a function that counts how many of the members' scheduling selectors match a given set of pod labels. The
 /// selectors come from the affinity rules and topology spread constraints in `template`.
-fn selector_match_counter(
+fn scheduling_selector_counter(
     template: &PodTemplate,
     member_labels: &Labels,
 ) -> impl Fn(&Labels) -> usize + use<> {
@@ -97,7 +97,7 @@ pub(super) fn labels_avoiding_member_services(
     apart.retain(|key, _| {
         key != INSTANCE_LABEL && (agent_labels.contains_key(key) || is_mesh_label(key))
     });
-    let selected = selector_match_counter(template, member_labels);
+    let selected = scheduling_selector_counter(template, member_labels);
     (selected(&apart) <= selected(&beside)).then_some(apart)
 }
 

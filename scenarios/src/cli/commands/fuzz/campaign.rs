@@ -32,7 +32,7 @@ use crate::{
 
 pub(super) struct FuzzCampaign<'a> {
     pub(super) options: &'a FuzzArgs,
-    pub(super) role: CampaignRole,
+    pub(super) role: FuzzCampaignMode,
     generator: ScenarioGenerator,
     pub(super) tally: CampaignStats,
     /// The new failures: those whose cause matches no scenario marked `known to fail`.
@@ -51,7 +51,7 @@ pub(super) struct FuzzCampaign<'a> {
     last_logged: Duration,
 }
 
-pub(in crate::cli::commands) enum CampaignRole {
+pub(in crate::cli::commands) enum FuzzCampaignMode {
     /// This process fuzzes one shard (a share of the seeds) and writes the result to `folder`. For `scenarios ci`,
     /// `suite` holds the results of the scenario files that ran before fuzzing.
     Shard {
@@ -63,7 +63,7 @@ pub(in crate::cli::commands) enum CampaignRole {
 
 impl<'a> FuzzCampaign<'a> {
     /// Creates a campaign and writes empty reports, so that unwritable paths are rejected before anything runs.
-    pub(super) fn new(options: &'a FuzzArgs, role: CampaignRole) -> Result<Self, CommandError> {
+    pub(super) fn new(options: &'a FuzzArgs, role: FuzzCampaignMode) -> Result<Self, CommandError> {
         let (began, generator) = (real_monotonic_time(), ScenarioGenerator::new(options)?);
         let targets = situations::coverage_targets(&generator.kinds);
         let campaign = Self {

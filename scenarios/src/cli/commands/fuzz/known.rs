@@ -50,7 +50,7 @@ impl FuzzCampaign<'_> {
             // `ci` runs a renamed file with the other scenarios, and reports it there.
             if !saved.is_renamed && result.tag as u64 % shard.of == shard.index {
                 let attempt = match result.attempt.passed() {
-                    true => unexpected_pass_to_failure(result.attempt, &file, &note),
+                    true => treat_unexpected_pass_as_failure(result.attempt, &file, &note),
                     false => result.attempt,
                 };
                 failures.push(TaskResult { attempt, ..result });
@@ -87,7 +87,11 @@ impl FuzzCampaign<'_> {
 
 /// Converts a passing run into a failure, for a scenario `file` that is marked `known to fail`. The failure's cause
 /// includes the file name, so that reports do not group it with other failures.
-fn unexpected_pass_to_failure(attempt: FuzzRunResult, file: &str, note: &str) -> FuzzRunResult {
+fn treat_unexpected_pass_as_failure(
+    attempt: FuzzRunResult,
+    file: &str,
+    note: &str,
+) -> FuzzRunResult {
     let (verdict, reason) = (Verdict::Liveness.to_string(), unexpected_pass_message(note));
     let what = format!("{file} is marked as known to fail, but passes");
     let cause = FailureCause { verdict: verdict.clone(), what, rule: None, call: None };

@@ -6,7 +6,7 @@
 use std::{path::Path, time::Duration};
 
 use super::{
-    campaign::{CampaignRole, FuzzCampaign, worker_spawn_error},
+    campaign::{FuzzCampaign, FuzzCampaignMode, worker_spawn_error},
     reports::current_build_id,
     shards::ShardResults,
 };
@@ -40,11 +40,11 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     let merged = MergeSummary { joined: results.len(), shards: count, problems, suite };
     // If this fails, a signal ends the merge immediately. The shards' results remain on disk.
     let _ = stop_signal::install_handlers();
-    let mut campaign = FuzzCampaign::new(&fuzz, CampaignRole::Merge(merged))?;
+    let mut campaign = FuzzCampaign::new(&fuzz, FuzzCampaignMode::Merge(merged))?;
     // The shards report the files that no longer fail, so the merge needs only the causes.
     campaign.rerun_known_failures()?;
     campaign.add_shard_results(results);
-    campaign.save_one_scenario_per_cause()?;
+    campaign.save_one_scenario_per_failure_cause()?;
     // Shrinking takes minutes, and a job's time limit may kill the merge before it ends.
     write_reports(&campaign, &options.out)?;
     campaign.shrink_failures()?;
@@ -97,7 +97,7 @@ impl FuzzCampaign<'_> {
     }
 
     /// Saves one example scenario per failure cause in the output directory, and reruns it to render its HTML page.
-    fn save_one_scenario_per_cause(&mut self) -> Result<(), CommandError> {
+    fn save_one_scenario_per_failure_cause(&mut self) -> Result<(), CommandError> {
         let examples: Vec<_> =
             group_by_cause(&self.found).iter().map(|it| it.example.clone()).collect();
         for example in examples {

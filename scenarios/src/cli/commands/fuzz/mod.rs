@@ -14,7 +14,7 @@ mod shards;
 mod shrink;
 mod worker;
 
-pub(super) use campaign::CampaignRole;
+pub(super) use campaign::FuzzCampaignMode;
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
 pub(super) use saved_failures::skipped_scenario_files;
@@ -35,13 +35,13 @@ pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
         }
         return Ok(Verdict::Pass);
     }
-    run_campaign(options, CampaignRole::Shard { folder: options.out.clone(), suite: None })?
+    run_campaign(options, FuzzCampaignMode::Shard { folder: options.out.clone(), suite: None })?
         .to_command_result()
 }
 
 pub(super) fn run_campaign(
     options: &FuzzArgs,
-    role: CampaignRole,
+    role: FuzzCampaignMode,
 ) -> Result<CampaignOutcome, CommandError> {
     // Without a handler, a signal ends the campaign immediately. Failures found by then are already on disk.
     let _ = stop_signal::install_handlers();

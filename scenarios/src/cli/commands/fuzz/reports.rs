@@ -3,7 +3,7 @@
 use simulator::determinism::real_monotonic_time;
 
 use super::{
-    campaign::{CampaignRole, FuzzCampaign},
+    campaign::{FuzzCampaign, FuzzCampaignMode},
     generator::ScenarioGenerator,
 };
 use crate::{
@@ -48,7 +48,7 @@ impl FuzzCampaign<'_> {
 
     /// Writes the results so far to the shard's result file, for `scenarios merge`.
     pub(super) fn save_shard_result(&self) -> Result<(), CommandError> {
-        let CampaignRole::Shard { folder, suite } = &self.role else { return Ok(()) };
+        let FuzzCampaignMode::Shard { folder, suite } = &self.role else { return Ok(()) };
         if !self.options.wants_result.0 {
             return Ok(());
         }
@@ -90,8 +90,8 @@ impl FuzzCampaign<'_> {
 
     pub(super) fn to_campaign_result(&self) -> show::CampaignResult<'_> {
         let merged = match &self.role {
-            CampaignRole::Merge(merged) => Some(merged),
-            CampaignRole::Shard { .. } => None,
+            FuzzCampaignMode::Merge(merged) => Some(merged),
+            FuzzCampaignMode::Shard { .. } => None,
         };
         let scenarios = merged.iter().flat_map(|it| &it.suite.failed).map(|it| it.verdict);
         let verdicts = self.found.iter().map(|found| found.attempt.verdict()).chain(scenarios);

@@ -106,7 +106,7 @@ fn start_metrics_server(options: &cli::SoakArgs) -> Result<SoakMetrics, CommandE
 
 /// Removes the options that must not be copied into the command that reproduces a resumed soak run: `--resume`,
 /// `--seed`, `--days`, `--hours`, `--out` and `--metrics`.
-fn strip_resume_args(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
+fn strip_args_for_reproduction(mut command_line: impl Iterator<Item = String>) -> Vec<String> {
     let mut args = Vec::new();
     while let Some(arg) = command_line.next() {
         match arg.split('=').next().unwrap_or_default() {
@@ -132,7 +132,7 @@ fn soak_run_parameters(
     let mut args = vec!["scenarios".to_owned()];
     let typed = std::env::args().skip(1);
     if options.resume {
-        args.extend(strip_resume_args(typed));
+        args.extend(strip_args_for_reproduction(typed));
         args.extend(["--hours".to_owned(), (duration.as_secs_f64() / 3600.0).to_string()]);
     } else {
         args.extend(typed);

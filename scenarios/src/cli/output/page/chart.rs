@@ -232,7 +232,7 @@ impl ChartBuilder<'_> {
         let snapshots = self.log.snapshots();
         let mut made: BTreeMap<&str, Vec<(&ClusterSnapshot, u64)>> = BTreeMap::new();
         for snapshot in snapshots {
-            for (call, count) in super::writes::cluster_changing_write_counts(snapshot) {
+            for (call, count) in super::writes::writes_except_leases_and_events(snapshot) {
                 made.entry(call).or_default().push((snapshot, count));
             }
         }

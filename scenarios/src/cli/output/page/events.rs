@@ -15,7 +15,7 @@ const MIN_REPEATS_TO_SUMMARIZE: usize = 10;
 
 pub(super) fn render_events_by_step(report: &Report) -> String {
     let mut html = String::from("<section>\n<h2>What happened</h2>\n");
-    write_repeat_counts(&mut html, &report.steps);
+    write_repeated_event_counts(&mut html, &report.steps);
     for (index, step) in report.steps.iter().enumerate() {
         let is_last = index + 1 == report.steps.len();
         let folded = step.timeline.len().saturating_sub(MAX_INITIALLY_VISIBLE_EVENTS);
@@ -54,7 +54,7 @@ pub(super) fn render_events_before_violation(report: &Report) -> String {
     format!("<h2>Just before the violation</h2>\n{}", render_event_table(&last))
 }
 
-fn write_repeat_counts(html: &mut String, steps: &[StepReport]) {
+fn write_repeated_event_counts(html: &mut String, steps: &[StepReport]) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in steps.iter().flat_map(|step| &step.timeline) {
         *counts.entry(&entry.what).or_default() += 1;

@@ -7,7 +7,7 @@ const MAX_INITIALLY_VISIBLE_WRITES: usize = 15;
 
 /// Returns how often the operator made each kind of write request, as recorded in `snapshot`. Skips writes to Leases
 /// and Events, which do not change the etcd cluster.
-pub(super) fn cluster_changing_write_counts(
+pub(super) fn writes_except_leases_and_events(
     snapshot: &ClusterSnapshot,
 ) -> impl Iterator<Item = (&str, u64)> {
     let writes = snapshot.writes.iter().map(|(call, count)| (call.as_str(), *count));
@@ -44,7 +44,7 @@ fn join_deduplicated_names(names: impl Iterator<Item = String>) -> Option<String
 pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     let (mut rows, mut has_plans) = (Vec::new(), false);
     for snapshot in log.snapshots() {
-        for (call, count) in cluster_changing_write_counts(snapshot) {
+        for (call, count) in writes_except_leases_and_events(snapshot) {
             let rule = describe_planner_rule_for_write(call, &snapshot.plans);
             has_plans |= rule.is_some();
             rows.push(format!(
