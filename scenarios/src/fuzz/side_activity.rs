@@ -108,8 +108,8 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     step.instructions.insert(at, first.to_instruction());
 }
 
-/// Adds a ResourceQuota or LimitRange that blocks new pods or PVCs to a random step. The block ends when the step heals
-/// its faults. This tests that the operator does not take down a working member that it cannot replace.
+/// Makes a random step create a ResourceQuota or LimitRange, which blocks new pods or PVCs until the step's faults end.
+/// This tests that the operator does not take down a working member that it cannot replace.
 pub(super) fn add_quota_or_limit_range(steps: &mut [Step], random: &mut SmallRng) {
     // A restore target cannot be archived while the log archiver pod is rejected.
     let fits = |step: &Step| !step.instructions.contains(&RECORD_RESTORE_TARGET.to_instruction());
@@ -141,9 +141,9 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     step.instructions.extend([passes.clone(), passes]);
 }
 
-/// Returns the index of the last `wait` instruction before `heal_index`, where the step heals its faults.
+/// Returns the index of the step's last `wait` before its `heal everything` instruction, which is at `heal_index`.
 ///
-/// This is a good place to insert an action: the wait lets the operator update the status before the step checks it.
+/// Callers insert an action before this wait, so that the operator has time to update the status before it is checked.
 fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
     let before_heal = &step.instructions[..heal_index];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))

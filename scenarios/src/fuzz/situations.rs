@@ -1,7 +1,7 @@
 //! Lists the *situations* that fuzzing should cover. A situation is a fault kind plus the moment at which the fault
 //! hits: in a given cluster state, or during a given call by the operator.
 //!
-//! The runner counts the situations that occur by name, so it must use the same names as this module.
+//! Situations are identified by name. The scenario runner must use the same names when it counts them.
 
 use std::collections::BTreeSet;
 

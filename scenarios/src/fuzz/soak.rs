@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// An endless sequence of soak episodes generated from a seed.
+/// Generates an endless sequence of random scenario steps (episodes) for a soak test.
 #[derive(Clone, Debug)]
 pub struct GeneratedEpisodes {
     pub seed: u64,

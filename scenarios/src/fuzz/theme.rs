@@ -18,8 +18,8 @@ pub(super) struct ScenarioTheme {
     pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
     /// Generates the scenario's last steps, which follow all others, including any in-place restore.
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// The background activity that this theme tests, such as a TLS change. It is inserted into a random existing step,
-    /// so such a theme has no `middle` step of its own.
+    /// The background activity to insert into a random step of the scenario, such as a TLS change. Themes use this
+    /// instead of generating a separate step with `middle`.
     pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
@@ -185,8 +185,8 @@ impl ScenarioTheme {
     }
 }
 
-/// Returns the index into `THEMES` for `seed`. The themes are reshuffled for each block of [`THEME_COUNT`] seeds. With
-/// a fixed order, a parallel job that runs every nth seed would always get the same few themes.
+/// Returns the index in `THEMES` of the feature that `seed` tests. The order is reshuffled every [`THEME_COUNT`] seeds.
+/// Otherwise, a parallel job that runs every nth seed would always test the same few features.
 pub(super) fn theme_index(seed: u64) -> usize {
     let mut deck: Vec<usize> = (0..THEMES.len()).collect();
     let (dealt, count) = (seed.wrapping_sub(1), deck.len() as u64);

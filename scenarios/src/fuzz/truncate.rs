@@ -31,10 +31,10 @@ impl ScenarioPosition {
     }
 }
 
-/// Returns copies of `scenario` that end shortly after the invariant `violation`, shortest first.
+/// Returns shortened copies of `scenario`, shortest first. `violation` says when the original violated an invariant.
 ///
-/// Each copy is cut at a different `wait` or `expect` line of the failing step. The removed lines are replaced by one
-/// wait that is long enough for the violation to occur.
+/// Each copy drops everything from one `wait` or `expect` line of the failing step onwards. It ends instead with a
+/// single wait, which lasts until shortly after the time of the violation.
 pub(super) fn truncated_scenarios(
     scenario: &Scenario,
     violation: ScenarioPosition,

@@ -29,9 +29,9 @@ pub(crate) struct PlaceholderValues {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`${{{0}}}` is not a known placeholder. The valid names are clusterID, previousUID, backup, \
-     snapshot, unique, revision and time. You can add an offset to revision and time, as in \
-     revision-5 or time+30s"
+    "`${{{0}}}` is not a known placeholder. The valid names are `clusterID`, `previousUID`, \
+     `backup`, `snapshot`, `unique`, `revision` and `time`. The last two accept an offset, as in \
+     `revision-5` or `time+30s`"
 )]
 pub(crate) struct UnknownPlaceholder(String);
 

@@ -24,8 +24,8 @@ pub(crate) struct InputTable {
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
     pub(crate) actions: Vec<NonClusterUserAction>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
-    /// How to create each object that a spec field can refer to, by name. Each value lists scenario lines; any one of
-    /// them creates the object.
+    /// The objects that a spec can refer to and that must be created first. Maps each object's name to alternative
+    /// scenario lines that create it.
     pub(crate) prerequisites: BTreeMap<String, Vec<String>>,
 }
 
@@ -45,15 +45,15 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// The values that other fields must have while this field is set, by path. Each replaces the other field's list of
-    /// `valid` values.
+    /// Values that this field forces on other fields, keyed by their paths. While this field is set, the forced value
+    /// is their only valid one.
     pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
     pub(crate) when: WhenSettable,
     /// Whether the generator must never remove the field.
     pub(crate) required: bool,
-    /// Whether the field is immutable. Once its enclosing spec section exists, the field cannot be added or changed.
+    /// Whether the field is immutable: it can be set only when the cluster or the field's parent object is created.
     pub(crate) permanent: bool,
     /// Whether the field's effect can be delayed. For example, a new backup schedule changes no Kubernetes object right
     /// away.
@@ -90,7 +90,7 @@ pub(crate) enum WhenSettable {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AnnotationEntry {
-    /// Annotation values that the API server accepts, including some that the operator must reject or ignore.
+    /// The annotation values to test. The API server accepts them all, but the operator must reject or ignore some.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.
@@ -117,7 +117,7 @@ pub(crate) struct NonClusterUserAction {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
-    /// The name of the planner rule or action that these opening lines should trigger. A test checks that they do.
+    /// The operator's planner rule or action that `lines` should trigger. A test checks that it is triggered.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
     /// A merge patch for the spec that the cluster is created with.

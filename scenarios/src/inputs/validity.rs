@@ -11,7 +11,7 @@ use super::{InputTable, SpecFieldInputs, placeholder};
 pub(crate) enum SpecValidity {
     /// Every value is listed as valid, and every rule between fields holds.
     Valid,
-    /// The table does not list some value or combination.
+    /// The spec has a value, or a combination of values, that `table.yaml` lists as neither valid nor invalid.
     Unknown,
     /// Some value or combination is listed as invalid.
     Invalid,

@@ -93,7 +93,7 @@ impl RecommendedCommandScheduler {
         self.repeats_last = true;
     }
 
-    /// Returns the recommended command that the user runs at `now`, if any, and records it as run.
+    /// Returns the kubectl command from the status that the simulated user should run `now`, and records it as run.
     pub(crate) fn take_due_recommended_command(
         &mut self,
         resource: &ObservedCluster,

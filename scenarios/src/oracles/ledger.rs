@@ -58,10 +58,10 @@ impl WriteLedger {
         self.last_cluster_id = cluster_id;
     }
 
-    /// Records a failed compare-and-swap, and any lost writes that it reveals.
+    /// Records a failed compare-and-swap, which found the value of `stored_write` in the key.
     ///
-    /// `stored_write` is the write whose value the key actually held. It and the writes that it was based on have
-    /// survived. Any other acknowledged write in the chain that the client expected is recorded as lost.
+    /// Each write builds on the previous value, so `stored_write` and its ancestors have survived. If the expected
+    /// value stems from any other acknowledged writes, those are recorded as lost.
     pub(crate) fn record_failed_compare(&mut self, stored_write: Option<WriteId>, now: Duration) {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(stored_write).collect();
@@ -78,8 +78,8 @@ impl WriteLedger {
         self.last_acknowledged
     }
 
-    /// Returns the last acknowledged write if it went to the etcd cluster with this hexadecimal ID. The terminating
-    /// pods of a deleted cluster still accept writes while the status already shows its successor's ID.
+    /// Returns the last acknowledged write, but only if the etcd cluster `cluster_id` (in hex) acknowledged it. After a
+    /// cluster is deleted and recreated, its old pods can still acknowledge writes while they terminate.
     pub(crate) fn last_acknowledged_by(&self, cluster_id: &str) -> Option<AcknowledgedWrite> {
         let is_same_cluster = u64::from_str_radix(cluster_id, 16) == Ok(self.last_cluster_id);
         self.last_acknowledged.filter(|_| is_same_cluster)

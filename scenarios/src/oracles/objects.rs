@@ -23,7 +23,7 @@ const IGNORED_FIELDS: [&str; 6] = [
     "volumeClaimTemplates",
 ];
 
-/// Prefixes of lines in a member's configuration file that depend on its ID or on how it joined.
+/// Prefixes of the etcd config lines to ignore when comparing clusters. They vary with member ID and join history.
 const IGNORED_CONFIG_PREFIXES: [&str; 4] = ["name:", "data-dir:", "initial-cluster", "#"];
 
 impl FlattenedObjects {

@@ -45,7 +45,7 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The operator's current rejection of the spec, as `(spec generation, time first seen)`. `None` during a fault.
+    /// The spec generation that the operator rejects, and since when (cleared once checked). `None` during a fault.
     rejected: Option<(i64, Option<Duration>)>,
     /// The etcd version that members must keep until the user approves maintenance, as `(cluster UID, version)`.
     frozen_version: Option<(String, String)>,
@@ -126,8 +126,8 @@ impl SpecOracle {
         let evidence = observed.pods.iter().find_map(|pod| {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
             Some(format!(
-                "member {} changed from etcd {frozen} to {version} without the user's approval, \
-                 which spec.maintenance requires",
+                "member {} changed from etcd {frozen} to {version} without the user's approval. \
+                 spec.maintenance has no windows, so this change needed approval",
                 pod.name
             ))
         })?;

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::durability::DataLineage;
 
-/// The etcd revisions that a backup store holds for one cluster since its creation, last restore or quorum recovery.
+/// The etcd revisions that a backup store holds. Backups from before the last restore or quorum recovery do not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredRevisions {
     /// The highest revision that can be restored from a complete snapshot and the gap-free log after it.
@@ -17,8 +17,8 @@ pub(crate) struct StoredRevisions {
 
 /// Returns which etcd revisions the backup store holds, or `None` if it has no complete snapshot.
 ///
-/// `objects` are the store's files, as `(path, content)`. Only backups of the cluster data that `lineage` identifies
-/// count.
+/// `objects` are the store's files, as `(path, content)`. Backups are ignored unless they match the etcd cluster ID and
+/// quorum recovery count in `lineage`.
 pub(crate) fn stored_revisions(
     objects: &[(String, Bytes)],
     lineage: &DataLineage,
@@ -45,9 +45,9 @@ pub(crate) fn stored_revisions(
     Some(StoredRevisions { restorable: log.iter().fold(snapshot, extend), highest })
 }
 
-/// Whether the backup that `manifest` describes was taken from the cluster data that `lineage` identifies.
+/// Whether a backup's `manifest` matches `lineage`: the same etcd cluster, after the same number of quorum recoveries.
 ///
-/// `history_id` is `lineage` in the backup store's notation: `CLUSTER_ID-RECOVERY_COUNT`.
+/// `history_id` is `lineage` formatted as `CLUSTER_ID-RECOVERY_COUNT`.
 fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str) -> bool {
     if let Some(named) = manifest["history"].as_str() {
         return named == history_id;
@@ -58,7 +58,7 @@ fn belongs_to_lineage(manifest: &Value, lineage: &DataLineage, history_id: &str)
         && time > lineage.since
 }
 
-/// Parses the first and last revision from a path such as `.../log/HISTORY/FIRST-LAST-UNTIL...`.
+/// Parses the first and last revision from the path of a continuous backup file, `.../log/<history_id>/FIRST-LAST-...`.
 fn parse_log_file_revision_range(path: &str, history_id: &str) -> Option<(i64, i64)> {
     let (_, name) = path.rsplit_once(&format!("/log/{history_id}/"))?;
     let mut numbers = name.split('-').map(str::parse);

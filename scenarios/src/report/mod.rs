@@ -21,8 +21,8 @@ pub use self::untested::{UntestedFault, UntestedReason};
 pub use crate::compat::report::*;
 use crate::scenario::run_options::unexpected_pass_message;
 
-/// The time from an invariant violation to the end of a fuzzing run, minimized scenario or failure diagram. The extra
-/// time shows the violation's immediate effects.
+/// How long a fuzzing run continues after an invariant violation, to show the immediate effects. Minimized scenarios
+/// and failure diagrams end at the same point.
 pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -177,8 +177,8 @@ impl Report {
         if let (Verdict::Pass, Some(reason)) = (self.verdict, first) {
             self.verdict = Verdict::Liveness;
             self.reason = Some(format!(
-                "{reason}. With --strict, this fails the run, although the operator passed every \
-                 check"
+                "{reason}. The operator passed every check, but --strict fails a run that leaves \
+                 something untested"
             ));
         }
         self

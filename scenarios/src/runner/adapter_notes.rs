@@ -37,8 +37,8 @@ impl ScenarioRun<'_> {
             return Err(RunFailure { category, ..RunFailure::new(Verdict::Crash, reason) });
         }
         self.add_timeline_note(format!(
-            "{reason}. A fault was affecting the operator, so the run \
-            continues and the operator will be restarted"
+            "{reason}. This does not fail the run, because an injected fault was affecting the \
+            operator. The operator will be restarted"
         ));
         Ok(())
     }
@@ -67,8 +67,8 @@ impl ScenarioRun<'_> {
         last.take(LOG_EXCERPT_LINES_AND_WIDTH.0).map(shown).collect()
     }
 
-    /// Returns a warning for each expression in the adapter that never yielded a value. The adapter tells the harness
-    /// how to read a third-party operator's state, so a broken expression would make the operator seem to do nothing.
+    /// Returns a warning for each expression in the adapter file that never returned a value. These expressions read a
+    /// third-party operator's state. If one is broken, the test wrongly concludes that the operator did nothing.
     pub(super) fn adapter_warnings(&self) -> Vec<String> {
         let all = self.user.world.adapter().into_iter().flat_map(|it| it.expressions());
         let required = all.filter(|(key, _)| *key != "read.memory");

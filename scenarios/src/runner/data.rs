@@ -10,8 +10,8 @@ use crate::{
     scenario::{Cluster, Expectation, Span},
 };
 
-/// Timeout for comparing the members' data hashes. Hashes are comparable only after the same compaction, and members
-/// compact at different times.
+/// How long to retry comparing the members' data hashes. Members compact at different times, and their hashes can be
+/// compared only once all have compacted to the same revision.
 const HASH_COMPARE_TIMEOUT_MS: u64 = 30_000;
 
 impl ScenarioRun<'_> {

@@ -34,7 +34,7 @@ const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// detected through pod restart counts or operator writes.
 const STABILITY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Minimum time for which the operator's idle API traffic is measured after a fault.
+/// After a fault, the operator's API requests are counted for at least this long to check that it is idle again.
 const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long to wait for the first acknowledged write. Without one, the check that reads writes back fails.
@@ -190,8 +190,8 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// Waits until the last fault can no longer cause a leader election, then requires `member_count` healthy members.
-    /// Fails earlier if the cluster is unhealthy in a way that the fault does not explain.
+    /// After a fault, allows time for a late leader election, then requires `member_count` healthy members. During the
+    /// wait, an unhealthy cluster is tolerated only if the fault explains its symptoms.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,
@@ -353,8 +353,10 @@ impl ScenarioRun<'_> {
             result.lost.len(),
             match result.compacted {
                 0 => String::new(),
-                count =>
-                    format!(", {count} verified only indirectly because etcd had compacted them"),
+                count => format!(
+                    ". Another {count} could be checked only indirectly, because etcd had \
+                     compacted their revisions"
+                ),
             },
         ));
         let lost = result.lost.first().cloned();

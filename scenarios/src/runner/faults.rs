@@ -79,13 +79,13 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    /// Reapplies a network fault between two pods if either pod is replaced, so the operator cannot escape the fault.
+    /// Reapplies each pod-to-pod network fault after one of its pods is replaced. Otherwise the fault would end early.
     async fn retarget_link_faults(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
             self.add_fault_note(format!(
-                "fault: a target pod was replaced, so `{fault}` continues on the new pod. \
-                 The fault now applies between {now}"
+                "fault: a pod was replaced, and the network fault `{fault}` continues on the new \
+                 pod. It now affects {now}"
             ));
             self.user.heal_fault(&fault, Some(&before)).await?;
             self.user.inject_fault(&self.scenario.cluster, fault, Some(&now)).await?;
@@ -283,8 +283,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into `victim`. A fault that is free to pick any member skips pods on which it would
-/// have no effect.
+/// Whether `fault` can be injected into the pod `victim`. If the fault may hit any member, the pod must also be one
+/// that it would affect. For most faults, that means a running pod.
 fn can_inject_into(
     fault: &Fault,
     world: &dyn World,

@@ -41,7 +41,7 @@ impl CompletedClientHistories {
     }
 }
 
-/// Decides whether test clients may delete keys and use leases. Both can break the checks of a point-in-time restore.
+/// Decides whether clients may delete keys or use leases. Point-in-time restore checks mistake removed keys for loss.
 fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {

@@ -1,6 +1,6 @@
-//! Executes a scenario in any world: performs its actions and polls the cluster until each expectation is met.
+//! Runs a scenario, in simulation or on a real cluster: performs its actions and polls until each expectation is met.
 //!
-//! Invariants: every observation is checked against every invariant, and every run ends with a verdict.
+//! Each poll also runs all safety checks. Every run ends with a verdict.
 
 mod adapter_notes;
 mod data;
@@ -331,7 +331,7 @@ impl ScenarioRun<'_> {
         self.scenario.cluster.volumes == VolumeRetention::Kept
     }
 
-    /// Starts the watch client if the scenario has traffic and includes a restore.
+    /// Starts a client that keeps an etcd watch open across restores, if the scenario has traffic and a restore.
     fn start_key_watcher(&mut self) {
         let instructions = self.scenario.instructions();
         let mut effects = instructions.filter_map(|instruction| match instruction {

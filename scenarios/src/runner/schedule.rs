@@ -22,7 +22,7 @@ pub struct FaultSchedule {
 #[derive(Clone, Copy, Debug)]
 enum FaultStartCondition {
     At(Duration),
-    /// An endlessly repeating fault that has fired before is due again at this time.
+    /// The time of the next repetition, for a fault that repeats without limit.
     Again(Duration),
     When(AwaitedClusterState),
     /// The fault was due but no member matched its target. It is retried each time the cluster is observed.
@@ -104,8 +104,8 @@ impl FaultSchedule {
         taken.into_iter().map(|(_, scheduled)| scheduled.fault).collect()
     }
 
-    /// If the same fault is already active on `victim`, extends the active fault and returns `true`. Two separate
-    /// entries would not work, because healing the first would end the second too early.
+    /// If the same fault is already active on `victim`, postpones its end and returns `true`. Injecting it twice would
+    /// not work: healing the first injection would also undo the second.
     pub fn extend_if_active(
         &mut self,
         fault: &Fault,

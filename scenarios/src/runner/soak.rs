@@ -17,11 +17,11 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The simulated network leaves its fast idle mode at least this long before the next step of a soak run. Faults cannot
-/// be injected in idle mode.
+/// Between soak steps, the simulated network runs in a faster mode that does not support faults. It must return to
+/// normal mode at least this long before the next step.
 const IDLE_MODE_EXIT_LEAD_TIME: Duration = Duration::from_secs(10);
 
-/// Longest time that a soak run idles before it checks the client history and starts a new one.
+/// The longest time that an idle soak run goes without checking and clearing the test clients' request log.
 const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 impl ScenarioRun<'_> {
@@ -86,8 +86,7 @@ impl ScenarioRun<'_> {
         self.ended_histories.fail_if_any_check_undecided()?;
         if let Err(why) = self.user.delete_test_client_keys(self.history_number).await {
             self.add_timeline_note(format!(
-                "failed to delete the keys that the test clients wrote earlier in the \
-                 soak run: {why}"
+                "failed to delete the test clients' old keys during the soak run: {why}"
             ));
         }
         if let Err(why) = self.user.compact_etcd().await {

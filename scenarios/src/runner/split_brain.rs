@@ -13,8 +13,8 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     cluster_uid: Option<String>,
-    /// Each member's applied index when it last had peers, by pod UID. Used to detect that the index went backwards. A
-    /// quorum recovery also lowers the index, but in a new pod, so it is not mistaken for split brain.
+    /// Each member's applied index when it last had peers. If the index later drops, the member has lost its data.
+    /// Keyed by pod UID in order to ignore quorum recovery, which lowers the index too but replaces the pod.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     split_members: BTreeSet<u64>,

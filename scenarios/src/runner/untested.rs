@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation`, and marks all earlier faults as tested if it passes. `NoViolation` marks none, because it
-    /// passes without waiting for the faults to take effect.
+    /// Checks `expectation`. If it passes, the faults injected so far count as tested. The exception is
+    /// `Expectation::NoViolation`, which can pass before a fault has taken effect.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {
@@ -45,7 +45,7 @@ impl ScenarioRun<'_> {
         })
     }
 
-    /// Marks as untested the faults that `heal everything` cuts short: those not yet started, and those just started.
+    /// Called on `heal everything`. Marks faults as untested if they have not started yet, or have only just started.
     pub(super) fn record_cancelled_faults(&mut self) {
         let young = self.faults.faults_younger_than(OBSERVE_INTERVAL, self.user.elapsed());
         self.unchecked_faults.retain(|fault| !young.contains(fault));

@@ -61,8 +61,8 @@ impl FaultTargetValidator {
                 "there is no {target} in a cluster of size {pods}: members are numbered from 0"
             )),
             (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
-                "this fault targets {target}, but a cluster of size {pods} does not have that \
-                 many, because one member is the leader"
+                "this fault targets {target}, but a cluster of size {pods} has fewer followers, \
+                 because one member is the leader"
             )),
             _ => Ok(()),
         })

@@ -1,4 +1,4 @@
-//! Matches a tokenised line against the sentence patterns. An error points to the first word that no pattern accepts.
+//! Matches a tokenised scenario line against the grammar. An error points to the first word that does not fit.
 
 use super::{
     Action,

@@ -271,7 +271,7 @@ pub(super) fn describe_expected_value(slot: &str) -> &'static str {
             "`the leader`, `a follower`, `a learner`, `member N`, `any member`, `N followers`, `a majority`, `a zone` or `all members`"
         }
         "peer" => "`the leader`, `a follower`, `a learner`, `member N` or `any member`",
-        "nth" => "an occurrence of the API call, such as `next`, `2nd` or `3rd`",
+        "nth" => "an ordinal for the API call, such as `next`, `2nd` or `3rd`",
         "call" => "an operator API call such as `MemberAdd`",
         "fault" => "a fault such as `kill the leader`",
         "condition" => "a status condition such as `ready`",

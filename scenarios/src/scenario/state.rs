@@ -33,8 +33,8 @@ pub struct ScenarioState {
     traffic: bool,
     /// Desired member count, or `None` while the cluster does not exist.
     pub size: Option<u32>,
-    /// The smallest size that the cluster may have while it is being resized. This is the lowest desired size since the
-    /// scenario last waited with `expect N members within ...`, or since the start.
+    /// A lower bound on the current member count, given that resizes may still be in progress. It is the lowest desired
+    /// size since the last `expect N members within ...` line, or since the start.
     pub least: u32,
     pub version: EtcdVersion,
     /// Desired volume size in GiB.
@@ -44,7 +44,7 @@ pub struct ScenarioState {
     pub beside: Option<u32>,
     /// The number of etcd members that run outside the operator's control. `None` if the user has never started any.
     pub elsewhere: Option<u32>,
-    /// Whether the cluster has joined an external etcd cluster whose original members are still part of it.
+    /// Whether the EtcdCluster has joined an external etcd cluster, and the external members are not yet removed.
     pub guest: bool,
     /// Whether the scenario has started an etcd cluster outside the operator's control that uses TLS with its own CA.
     pub has_external_tls: bool,
@@ -189,9 +189,9 @@ impl ScenarioState {
     }
 
     pub(super) fn require_restore_target(&self) -> Result<(), String> {
-        let why = "this line needs a restore target (a point in time) that continuous backup has \
-            archived. Before this line, add `record a restore target` and then `expect the \
-            restore target is archived within 5m`";
+        let why = "this line needs a restore target, which is a point in time covered by \
+            continuous backup. Before this line, add `record a restore target` and then \
+            `expect the restore target is archived within 5m`";
         require_or_error(self.moment == Some(RestoreTargetStage::Stored), why)
     }
 
@@ -244,8 +244,7 @@ impl ScenarioState {
             }
             OwnUntouched => require_or_error(
                 !self.own.is_empty(),
-                "this line checks that the operator leaves user-created objects unchanged, but \
-                 the user owns no objects at this point. \
+                "the user owns no objects at this point, so this line has nothing to check. \
                  Create one first with a line such as `a ConfigMap named NAME exists`",
             ),
             NoViolation => Ok(()),
@@ -266,8 +265,8 @@ impl ScenarioState {
                 let size = self.require_cluster()?;
                 require_or_error(
                     size > 0,
-                    "no drill (restore test) can pass here, because \
-                    nothing is backed up while the cluster is at size 0",
+                    "this line waits for a drill (restore test), but nothing is backed up while \
+                    the cluster is at size 0. Scale the cluster up first",
                 )?;
                 let why = "no drills (restore tests) are scheduled at this point: add `schedule \
                      backups and drills every 2m` first";
@@ -301,7 +300,7 @@ impl ScenarioState {
         );
         require_or_error(count == size, &why)?;
         require_or_error(!self.paused, "the cluster is paused: add `resume the cluster` first")?;
-        let why = "this line expects a cluster size, but the cluster still has members that the \
+        let why = "the member count cannot be checked while the cluster has members that the \
              operator does not manage: add `remove the external members` first";
         require_or_error(!self.guest || size == 0, why)
     }
@@ -311,12 +310,13 @@ impl ScenarioState {
         require_or_error(self.size.is_none() && self.created, why)?;
         let why = match self.cluster.volumes {
             VolumeRetention::Kept => {
-                "this cluster's volumes are kept when the cluster is deleted, so use `expect only \
-                 volumes are left`. To delete the volumes too, end the `cluster` line with `, \
-                 volumes deleted with it`"
+                "this line expects the volumes to be gone, but this cluster's volumes are kept \
+                 after deletion. Either use `expect only volumes are left`, or append \
+                 `, volumes deleted with it` to the `cluster` line"
             }
             VolumeRetention::Deleted => {
-                "deleting this cluster also deletes its volumes: use `expect nothing is left`"
+                "this line expects the volumes to remain, but deleting this cluster also deletes \
+                 its volumes: use `expect nothing is left`"
             }
         };
         require_or_error(volumes == self.cluster.volumes, why)

@@ -25,8 +25,8 @@ struct InProcessOperator {
     operator: Operator,
     world: World,
     held_down: Arc<AtomicBool>,
-    /// Background tasks, aborted on drop. One restarts the operator after each kill. If the run injects a bug into the
-    /// operator, another may perform that bug's harmful actions.
+    /// Background tasks, aborted on drop. One restarts the operator after each kill. An optional second task simulates
+    /// a deliberate operator bug, to test that the checks detect it.
     _tasks: JoinSet<()>,
 }
 

@@ -7,7 +7,7 @@ use simulator::determinism::Seed;
 
 use crate::scenario::{Environment, Span};
 
-/// Draws the simulated environment for a seed. Each setting uses its own random stream.
+/// Picks random infrastructure settings, such as latency and node count. Each has its own RNG, derived from `seed`.
 pub(crate) fn random_environment(seed: Seed) -> Environment {
     let seed = seed.derive("environment");
     let span = |dimension, millis: &[u64]| {
@@ -37,10 +37,10 @@ fn choose_or_none<T: Copy>(seed: Seed, stream_label: &str, values: &[T]) -> Opti
 }
 
 impl Environment {
-    /// Returns the multiplier for a scenario's timeouts in this environment.
+    /// Returns the factor by which to multiply a scenario's timeouts in this environment.
     ///
-    /// The multiplier grows with everything that delays a pod's start: slow Kubernetes, DNS caching and snapshot
-    /// transfers. Even small delays matter, because one timeout of a few minutes must cover about ten starts in a row.
+    /// Slow Kubernetes, DNS caching and slow snapshot transfers each raise the factor, because they delay pod starts.
+    /// Small delays add up: about ten pods may have to start, one after another, within a timeout of a few minutes.
     pub(crate) fn timeout_factor(&self) -> u32 {
         const TOLERATED_POD_START_DELAY_SECS: u64 = 15;
         let seconds = |span: Option<Span>| span.map_or(0, |span| span.duration().as_secs());

@@ -26,7 +26,7 @@ const MAX_FAULT_DURATION: Duration = Duration::from_secs(60);
 /// Draws random faults from a seed-specific subset of the fault kinds (swarm testing).
 pub struct FaultGenerator {
     random: SmallRng,
-    /// All fault kinds that the campaign allows.
+    /// All fault kinds that this fuzzing campaign may inject.
     allowed: Vec<Fault>,
     /// The fault kinds that can currently be drawn: a random subset of `allowed`.
     kinds: Vec<Fault>,
@@ -52,8 +52,8 @@ impl FaultGenerator {
 
     /// Picks the next random fault for an unscripted (fully random) scenario. Returns `None` if no kind is enabled.
     ///
-    /// The fault suits any cluster size and lasts up to 15 minutes. Every kind passed to [`FaultGenerator::new`] is
-    /// eligible, including the kinds that other generated scenarios never pick at random.
+    /// The fault suits any cluster size and lasts up to 15 minutes. It can be of any kind that was passed to
+    /// [`FaultGenerator::new`], even a kind that [`Self::draw_scheduled_fault`] never picks.
     pub(crate) fn draw_unscripted_fault(&mut self) -> Option<Fault> {
         self.unscripted.draw()
     }

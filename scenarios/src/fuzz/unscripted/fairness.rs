@@ -114,8 +114,9 @@ impl<'a> UnscriptedFairnessChecker<'a> {
         };
         if !is_in_order {
             return Err(
-                "an expectation comes too early. The order must be `follow all advice`, `expect the \
-                 cluster recovers`, `expect the cluster converges`, then any other expectation",
+                "an expectation comes too early in the scenario. The lines must be in this order: \
+                 `follow all advice`, `expect the cluster recovers`, \
+                 `expect the cluster converges`, then any other expectation",
             );
         }
         if !self.obstacles.is_empty() {

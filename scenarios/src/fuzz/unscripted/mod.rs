@@ -38,8 +38,8 @@ const INVARIANTS_ONLY_SCENARIO_PROBABILITY: f64 = 0.25;
 
 /// The probability that a scenario is limited to a few kinds of operation and one or two spec fields.
 ///
-/// The limit helps to reach states that need operation A directly followed by operation B. With many kinds to pick
-/// from, another operation would usually come in between and undo A.
+/// Some cluster states arise only when two particular operations run back to back. The fewer kinds there are, the less
+/// likely it is that a third operation comes in between.
 const LIMIT_OPERATION_KINDS_PROBABILITY: f64 = 0.5;
 
 /// Generates the unscripted scenario for `seed`, using only faults of the given `kinds`.
@@ -88,8 +88,8 @@ struct UnscriptedScenarioGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// The number of upcoming waits between operations that are capped at a few seconds. The cap makes operations hit a
-    /// cluster that is still starting.
+    /// How many more times the generator must pick a wait of only a few seconds. Short waits make the next operations
+    /// run while the cluster is still starting.
     short_waits_left: u32,
     /// The kinds of data corruption that faults have caused so far.
     damages: Vec<DamageKind>,

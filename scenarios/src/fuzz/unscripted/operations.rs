@@ -23,8 +23,8 @@ enum RandomOperationKind {
     EditAndUndo,
     Mistake,
     Annotate(&'static str, &'static AnnotationEntry),
-    /// A user action defined in `inputs/table.yaml`. The first list holds scenario lines, of which one is picked at
-    /// random. The second holds the spec fields that the action requires.
+    /// A user action from `inputs/table.yaml`, as `(scenario lines, spec fields that must be set)`. The generator picks
+    /// one of the lines at random.
     Other(&'static [String], &'static [String]),
     Fault,
     /// A fault that destroys the data of one, most or all members at once.
@@ -36,8 +36,8 @@ enum RandomOperationKind {
     RepeatAdvice,
 }
 
-/// The operations that are defined in code rather than in `inputs/table.yaml`. Each has the probability that a scenario
-/// enables it, and a weight that sets how often it is picked once enabled.
+/// The random operations that do not come from `inputs/table.yaml`, as `(operation, probability, weight)`. A scenario
+/// enables each operation with its probability, then picks among the enabled ones by weight.
 const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
     (RandomOperationKind::Edit, 0.9, 6),
     (RandomOperationKind::EditAndUndo, 0.4, 2),

@@ -15,8 +15,8 @@ type FieldPathAndInputs = (&'static String, &'static SpecFieldInputs);
 
 /// Returns the probability that `field` is already set when the cluster is created.
 ///
-/// It is high for fields that take effect slowly, such as a backup schedule. It is lower for the rest, because setting
-/// them on a running cluster tests a rollout.
+/// Fields that need time to take effect, such as a backup schedule, are usually set from the start. Other fields are
+/// more often left unset, so that setting them later tests a rollout.
 fn probability_set_at_creation(field: &SpecFieldInputs) -> f64 {
     if field.latent { 0.75 } else { 0.45 }
 }
@@ -25,12 +25,12 @@ fn probability_set_at_creation(field: &SpecFieldInputs) -> f64 {
 /// reached, unless the scenario may edit only a few fields.
 const MAX_EDIT_ATTEMPTS: usize = 8;
 
-/// The minimum weight of a spec field when a random edit picks one; the field's own probability is added to it. Without
-/// this minimum, rarely used fields such as labels would almost never be edited.
+/// Random edits pick a spec field by weight. A field's weight is this constant plus its probability in `table.yaml`.
+/// Without the constant, rarely used fields such as labels would almost never be edited.
 const BASE_FIELD_WEIGHT: f64 = 0.2;
 
 pub(super) struct SpecGenerator {
-    /// The current spec, without the deliberately invalid value (`mistake`) if one is set.
+    /// The current spec with only its valid values. A deliberately invalid value is kept separately, in `mistake`.
     valid: Value,
     /// The path and value of the invalid field that is currently set.
     mistake: Option<(&'static str, Value)>,
@@ -223,8 +223,7 @@ impl SpecGenerator {
 
     /// Prepares the spec for recreating a deleted cluster. Removes `bootstrap` and any deliberately invalid value.
     ///
-    /// `may_restore` allows new, random `bootstrap` settings that restore from the spec's backup store, if there is
-    /// one.
+    /// If `may_restore` is true and the spec has a backup store, randomly adds settings to restore from that store.
     pub(super) fn prepare_recreation(&mut self, may_restore: bool, random: &mut SmallRng) {
         self.mistake = None;
         json_path::remove(&mut self.valid, "bootstrap");

@@ -16,8 +16,8 @@ const NO_UNREQUESTED_LOSS_INVARIANT: &str =
     "acknowledged writes are lost only at the user's request";
 const REJECTION_IS_FINAL_INVARIANT: &str = "a rejected request never takes effect later";
 
-/// The delay before the checks treat the rejection of a restore or recovery request as final. It lets the operator
-/// finish a check or retry that is in progress. A fault restarts the delay.
+/// How long a restore or recovery request must look rejected before the test treats it as rejected. This gives the
+/// operator time to finish a check or retry. A fault resets the timer.
 const REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 /// Identifies one continuous history of a cluster's data. A restore, quorum recovery or new cluster starts another.
@@ -140,13 +140,13 @@ pub(crate) struct RecoveryObservation<'a> {
     pub(crate) restore: Option<&'a String>,
     /// Whether the `Degraded` condition says that the restore cannot start.
     pub(crate) rejects_restore: bool,
-    /// Send time of the last acknowledged write in the [`WriteLedger`](super::ledger::WriteLedger). `None` if that
-    /// write went to a cluster that the user has deleted and recreated.
+    /// When the most recent acknowledged write was sent. `None` if that write went to an earlier EtcdCluster, which the
+    /// user has since deleted.
     pub(crate) last_write: Option<Duration>,
 }
 
-/// The user's unfinished requests that may legitimately lose acknowledged writes, such as a restore.
-/// [`RecoveryRequestKind`] lists the kinds of request.
+/// The user's unfinished requests for a restore, a quorum recovery or another [`RecoveryRequestKind`]. The operator may
+/// discard acknowledged writes to carry them out.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveryRequests(Vec<RecoveryRequest>);
 
@@ -169,13 +169,13 @@ impl RecoveryRequests {
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
-    /// Whether a request refers to the data of an earlier EtcdCluster, which the user has replaced with `cluster`.
+    /// Whether any request dates from before `cluster` replaced a deleted EtcdCluster of the same name.
     pub(crate) fn has_request_from_before(&self, cluster: &DataLineage) -> bool {
         self.0.iter().any(|it| it.lineage_at_request.uid != cluster.uid)
     }
 
-    /// Stops requiring the requested restores and recoveries to reach a minimum revision. Called when data is
-    /// destroyed, because the last copy of that revision may be gone.
+    /// Allows the pending restores and recoveries to lose any number of writes. Called when data is destroyed, because
+    /// the writes that they had to recover may no longer exist anywhere.
     pub(crate) fn clear_min_surviving_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }

@@ -21,12 +21,12 @@ const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
 const DELETE_PVCS_FEATURE_NAME: &str = "volumes deleted with it";
 const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
-/// The longest wait that replaces a skipped expectation, such as a status check that the operator does not support. The
-/// wait gives the operator time to start working before the next step.
+/// If the operator under test does not support an expectation, the scenario instead waits for up to this long. That
+/// gives the operator time to start working before the next step.
 const SKIPPED_EXPECTATION_MAX_WAIT_MS: u64 = 10_000;
 
-/// The scenario actions that work with any etcd operator, as `(syntax, required spec change)`. For example, `scale to
-/// <size>` works only if the operator's adapter file defines how to change the size.
+/// The scenario actions that can also test third-party operators. Each is paired with the spec change that it needs, if
+/// any. The operator's adapter file must define how to make that change.
 const OPERATOR_INDEPENDENT_ACTIONS: [(&str, Option<ClusterChange>); 20] = [
     ("create the cluster", None),
     ("recreate the cluster from its manifest", None),
@@ -56,8 +56,8 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first skipped action or fault, if any. Without it, the scenario no longer tests what it was written for.
-    /// Manual edits such as `delete the ConfigMap by hand` are not essential, and never appear here.
+    /// The first removed action or fault that is essential to what the scenario tests. All are essential, except manual
+    /// edits such as `delete the ConfigMap by hand`.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,

@@ -92,8 +92,7 @@ impl ScoreCard {
         let gap = if gap > 0.0 { format!("{gap:.1} s") } else { "not measured".to_owned() };
         let gap = format!(". Longest gap between acknowledged writes: {gap}");
         let overcount = format!(
-            ". Longest time that the ready member count was too high: \
-         {false_for:.1} s"
+            ". The status overstated the number of ready members for up to {false_for:.1} s"
         );
         let bad_manners = "the operator left objects behind or modified objects it does not own";
         let line = |aspect: CheckCategory, what: &str, more: &str| {
@@ -129,8 +128,8 @@ impl ScoreCard {
         let (always, sometimes, never) = (count(&[true]), count(&[false, true]), count(&[false]));
         let all = scenarios.len();
         format!(
-            "{always} of {all} scenarios converged in every run, {sometimes} only in some runs, \
-             and {never} in none"
+            "{always} of {all} scenarios converged in every run, {sometimes} converged only in \
+             some runs, and {never} never converged"
         )
     }
 }
@@ -183,7 +182,8 @@ mod tests {
         let lines = BTreeMap::from_iter(ScoreCard { runs, ..ScoreCard::default() }.summary_rows());
         assert_eq!(
             lines["convergence"],
-            "1 of 3 scenarios converged in every run, 1 only in some runs, and 1 in none"
+            "1 of 3 scenarios converged in every run, 1 converged only in some runs, and 1 never \
+             converged"
         );
         assert!(lines["data"].contains("1 of 4") && lines["status"].contains("1 of 4"));
         assert!(lines["service"].contains("0 of 4"));

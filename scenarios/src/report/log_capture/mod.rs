@@ -30,7 +30,7 @@ thread_local! {
 
 const MAX_CAPTURED_ERRORS: usize = 20;
 
-/// A `tracing` layer that captures the operator's errors and plans.
+/// A `tracing` layer that captures the errors and reconcile decisions that the operator logs.
 #[derive(Debug)]
 pub struct OperatorLogCaptureLayer;
 

@@ -54,18 +54,18 @@ pub struct LoggedPlan {
     pub waiting: Option<String>,
 }
 
-/// The plans that the operator logged between two observations.
+/// The reconcile decisions (plans) that the operator logged between two consecutive polls of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedPlans {
     /// The last plan that was logged before those in `new`. The operator may still have been executing it.
     pub previous: Option<LoggedPlan>,
-    /// The plans logged between the two observations, oldest first.
+    /// The reconcile decisions that the operator has logged since the cluster was last polled, oldest first.
     pub new: Vec<LoggedPlan>,
 }
 
 impl LoggedPlans {
-    /// Returns the plans that may have caused the API call `call`, oldest first. These are the plans in `self.new`
-    /// whose action makes that call. If there are none, `self.previous` is considered instead.
+    /// Returns the operator's reconcile decisions that may have caused the API call `call`, oldest first. Searches
+    /// `self.new`, and falls back to `self.previous` if nothing there matches.
     #[must_use]
     pub fn plans_causing(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();

@@ -78,7 +78,7 @@ pub struct SoakConfig {
     pub lasting: Duration,
     /// Minimum interval between the starts of two episodes (generated steps).
     pub episode: Duration,
-    /// The period that traffic rates refer to. If it is one minute, a rate of 5 means five requests per minute.
+    /// The time unit of the clients' request rates. If it is one minute, a rate of 5 means five requests per minute.
     pub per: Duration,
     pub report_every: Duration,
     pub episodes: Arc<dyn SoakStepGenerator>,

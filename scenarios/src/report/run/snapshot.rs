@@ -44,8 +44,8 @@ pub enum PodRole {
 }
 
 impl ClusterSnapshot {
-    /// Builds a snapshot from `observed`. `new_calls` counts the operator's calls since the last snapshot. The plans
-    /// that the operator has logged on this thread are moved out of their buffer and into the snapshot.
+    /// Builds a snapshot from `observed`. `new_calls` counts the operator's API calls since the last snapshot. Also
+    /// drains this thread's buffer of logged reconcile decisions into the snapshot.
     #[must_use]
     pub fn from_observation(observed: &Observation, new_calls: Option<&CallCounts>) -> Self {
         let resource = observed.resource.as_ref();

@@ -25,8 +25,8 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long to keep polling an expectation that seems impossible to meet, before skipping it. The operator may still
-/// recommend a recovery. It does so only one minute after quorum loss, so this delay must be longer than that.
+/// How long an expectation must seem impossible to meet before it is skipped. After quorum loss, the operator waits one
+/// minute before it recommends a recovery, so this period must be longer.
 const IMPOSSIBLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
@@ -49,8 +49,8 @@ impl ScenarioRun<'_> {
             _ if self.oracles.is_at_dead_end => {
                 self.record_skipped_line(
                     expectation,
-                    "an earlier check found that the cluster \
-                     cannot make progress",
+                    "an earlier check found that the cluster is stuck, and the operator is not to \
+                     blame",
                 );
                 Ok(())
             }
@@ -84,7 +84,7 @@ impl ScenarioRun<'_> {
                         >= *dead_end_since.get_or_insert(now)
                             + IMPOSSIBLE_EXPECTATION_GRACE_PERIOD =>
                 {
-                    let why = format!("the cluster cannot make progress because {why}");
+                    let why = format!("this check cannot pass because {why}");
                     self.record_skipped_line(expectation, &why);
                     self.oracles.is_at_dead_end = true;
                     return Ok(());
@@ -132,14 +132,17 @@ impl ScenarioRun<'_> {
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
                 (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
-                    "the join waits for the user, and only the external members serve".to_owned(),
+                    "joining the external etcd cluster is on hold until the user acts. So far, \
+                     only the external members serve clients"
+                        .to_owned(),
                 ),
                 (true, _) => waiting_on_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
                 (false, _) => Waiting(
-                    "client requests fail, although the members agree on the membership".to_owned(),
+                    "client requests fail, although all members report the same member list"
+                        .to_owned(),
                 ),
             })
         })
@@ -176,8 +179,8 @@ impl ScenarioRun<'_> {
         };
         if is_rejected {
             let why = format!(
-                "the operator has not accepted its data source (a backup, an external cluster or \
-                 old PVCs). The Degraded condition has reason {reason}"
+                "the cluster is Degraded with reason {reason}. The operator cannot start it from \
+                 existing data (a backup, an external cluster or old PVCs)"
             );
             return Some(DeadEnd(why));
         }
@@ -241,8 +244,8 @@ impl ScenarioRun<'_> {
                 )),
                 (None, Ok(())) if is_ready => Done,
                 (None, _) if is_version_change_missing_backup_store(&run.oracles.object) => DeadEnd(
-                    "changing the etcd version requires a backup, and spec.backup.store names a \
-                     store that does not exist in the simulator"
+                    "the store in spec.backup.store does not exist in the simulator. The operator \
+                     must save a backup there before it changes the etcd version"
                         .to_owned(),
                 ),
                 (None, Err(missing)) if is_ready => {
@@ -287,7 +290,7 @@ impl ScenarioRun<'_> {
         self.with_api_retries(async |user, _| user.read_owned_object_fields(cluster).await).await
     }
 
-    /// Reads everything that a spec edit can change. A larger `storage.size` may change nothing but the PVCs.
+    /// Reads the cluster's PVC sizes and the objects that it owns. Together, they show the effect of any spec edit.
     async fn read_applied_settings(
         &mut self,
         cluster: &Value,
@@ -338,15 +341,14 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
-                    "this check compares it with a new cluster, and the nodes lack the resources \
-                     to run both"
+                    "the nodes lack the resources to run a second cluster for comparison"
                         .to_owned(),
                 ));
             }
             let Some(new) = new.filter(|it| it["status"]["phase"] == "Running") else {
                 return Ok(Waiting(
-                    "the second cluster, created with the same spec for \
-                     comparison, has not reached phase Running"
+                    "the check created a second cluster for comparison, but that cluster has not \
+                     reached phase Running"
                         .to_owned(),
                 ));
             };
@@ -382,10 +384,10 @@ fn is_version_change_missing_backup_store(cluster: &Value) -> bool {
             .is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Reports an expectation as still unmet because the operator is stuck.
+/// Returns `Waiting`, with a message that says that the operator is stuck.
 ///
-/// The text includes only the reason of the `Degraded` or `Progressing` condition, not its message. Failures with the
-/// same cause therefore have the same text.
+/// The message quotes only the `reason` of the `Degraded` or `Progressing` condition. Leaving out the details gives
+/// failures with the same cause the same text.
 fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

@@ -17,7 +17,7 @@ use crate::oracles::{
 
 impl ScenarioRun<'_> {
     /// Sets an annotation on the EtcdCluster. If it requests a restore or recovery, records which writes must survive.
-    /// The requirement is stricter if the operator itself recommended the annotation in the status.
+    /// If the status recommended the request (`is_recommended`), every write that can be recovered must survive.
     pub(super) async fn annotate_and_track_request(
         &mut self,
         key: &str,
@@ -145,7 +145,7 @@ impl ScenarioRun<'_> {
         ))
     }
 
-    /// Returns the target `revision` of a restore as the revision up to which all writes must survive.
+    /// Returns the durability requirement for a restore to `revision`: all writes up to that revision must survive.
     ///
     /// Returns `None` after a quorum recovery, because etcd then reuses revision numbers for different writes.
     fn min_revision_for_restore_target(
@@ -156,9 +156,9 @@ impl ScenarioRun<'_> {
         Some(MinSurvivingRevision { revision, because: "the user asked to restore revision" })
     }
 
-    /// Returns the revision that must survive if a new cluster reuses the volumes of cluster `uid`. This is the
-    /// revision of the last acknowledged write. Returns `None` if `uid` is not the most recent cluster, or if a fault
-    /// destroyed some of that cluster's data.
+    /// Returns the revision of the last acknowledged write. A new cluster that reuses the volumes of the deleted
+    /// cluster `uid` must still have that write. Returns `None` if this cannot be required: `uid` is not the most
+    /// recent cluster, or some of its data was destroyed.
     fn min_revision_on_reused_volumes(&self, uid: &str) -> Option<MinSurvivingRevision> {
         let oracles = &self.oracles;
         let last = oracles.ledger.as_ref()?.lock().last_acknowledged()?;

@@ -17,8 +17,8 @@ use crate::oracles::{
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const RECENT_WRITE_MAX_AGE: Duration = Duration::from_secs(3);
 
-/// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The value comes from the
-/// operator's documentation.
+/// A restore that has been blocked (condition reason `RestorePending`) for this long must never start. The value comes
+/// from the operator's documentation.
 const PENDING_RESTORE_START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
@@ -44,7 +44,7 @@ pub(in crate::runner) struct OracleState {
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
     pub(super) is_at_dead_end: bool,
-    /// Whether the API server rejected the last attempt to create the cluster after a fault had installed an older CRD.
+    /// Whether the last attempt to create the cluster failed. Set only if a fault had installed an older CRD.
     pub(super) is_creation_rejected: bool,
 }
 
@@ -54,7 +54,7 @@ impl OracleState {
         Some(self.ledger.as_ref()?.lock().last_acknowledged()?.sent)
     }
 
-    /// Returns the send time of the last acknowledged write, unless it went to a deleted predecessor of `cluster`.
+    /// Returns when the last acknowledged write was sent, or `None` if it went to an earlier, deleted cluster.
     fn last_write_to(&self, cluster: &DataLineage) -> Option<Duration> {
         if !self.requests.has_request_from_before(cluster) {
             return self.last_acked_write_sent_at();
@@ -72,10 +72,10 @@ impl OracleState {
         self.last_acked_write_sent_at().is_some_and(|at| at + RECENT_WRITE_MAX_AGE > now)
     }
 
-    /// Whether the operator has rejected the requested restore, which must then never start.
+    /// Whether the operator has rejected the requested restore. A rejected restore must never start.
     ///
-    /// The reason of the `Degraded` condition decides. `RestoreRejected` is always a rejection. `RestorePending`
-    /// becomes one after a grace period. There is no grace period if the target time or revision is in the future.
+    /// True if the `Degraded` reason is `RestoreRejected`, or has been `RestorePending` for too long. A pending restore
+    /// to a future time or revision counts as rejected immediately.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {

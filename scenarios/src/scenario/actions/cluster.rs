@@ -31,8 +31,8 @@ pub static CREATE: ActionDefinition = ActionDefinition {
 
 pub static RECREATE_FROM_MANIFEST: ActionDefinition = ActionDefinition {
     words: "recreate the cluster from its manifest",
-    meaning: "the user recreates the deleted cluster from the same manifest as last time. If \
-        that manifest requests a restore, the restore is requested again",
+    meaning: "the user recreates the deleted cluster from the same manifest as last time. If that \
+        manifest restores a backup, the restore runs again",
     tell: |state, _| {
         let is_first = state.require_no_cluster().is_ok() && !state.was_cluster_ever_created();
         if is_first { state.require_cluster().map(drop) } else { state.create_cluster() }

@@ -25,7 +25,8 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static BACK_UP: ActionDefinition = ActionDefinition {
     words: "back up the cluster",
-    meaning: "the user writes a marker key for later checks, then requests a backup to a PVC",
+    meaning: "the user requests a backup to a PVC. A test key is written first, so that later \
+              checks can recognize the backup's data",
     tell: |state, _| {
         state.require_cluster()?;
         state.backed_up = true;
@@ -99,8 +100,8 @@ pub static ENABLE_CONTINUOUS_BACKUP: ActionDefinition = ActionDefinition {
 
 pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
     words: "record a restore target",
-    meaning: "the user records the current revision as the target of a later point-in-time recovery, \
-         and saves every key for comparison",
+    meaning: "the user notes etcd's current revision, in order to restore to it later. A copy of \
+         all keys is saved to verify that restore",
     tell: |state, _| {
         state.require_cluster()?;
         let why = "continuous backup is not enabled: add `enable continuous backup every 5s` first";
@@ -129,8 +130,8 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
 
 pub static CREATE_FROM_ARCHIVED_LOG: ActionDefinition = ActionDefinition {
     words: "create the cluster from its continuous backup",
-    meaning: "the user recreates the cluster from its continuous backup, up to the last archived \
-         write, using the spec in the scenario header",
+    meaning: "the user recreates the cluster with the spec in the scenario header, and restores \
+         every write that continuous backup has stored",
     tell: |state, _| {
         state.require_no_cluster()?;
         state.require_restore_target()?;
@@ -168,7 +169,8 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
 
 static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
     words: "run the saved approval command",
-    meaning: "the user runs the saved approval command, even if the status no longer asks for it",
+    meaning: "the user runs the `kubectl annotate` command that was copied from the status \
+              earlier, even if the status no longer asks for it",
     tell: |state, _| {
         state.require_cluster()?;
         let first = "add `save the approval command` first";

@@ -23,9 +23,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. Two kinds also \
-        restrict the namespace: a ResourceQuota requires a memory limit on every pod, and a \
-        LimitRange requires at least 5 GiB per PVC",
+    meaning: "the user creates an object that the operator does not own. If KIND is \
+        ResourceQuota, every new pod then needs a memory limit. If KIND is LimitRange, every new \
+        PVC must be at least 5 GiB",
     tell: |state, it| {
         if let Some(own) = it.user_owned_object_arg() {
             let why = format!("a {own} already exists at this point");
@@ -84,8 +84,8 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-/// Defaults for actions that change the CA. They record that members may restart later in the scenario: once for the
-/// change itself, and again when the new CA is trusted.
+/// Default fields for actions that change the CA. Such an action notes in `ScenarioState` that members may restart
+/// later: once for the change itself, and again when the new CA is trusted.
 pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
@@ -195,8 +195,8 @@ pub static JOIN_EXTERNAL_CLUSTER: ActionDefinition = ActionDefinition {
 
 pub static APPROVE_EXTERNAL_MEMBER_REMOVAL: ActionDefinition = ActionDefinition {
     words: "remove the external members",
-    meaning: "the user orphans the external members' pods, so that nothing recreates them, then \
-        approves the removal of those members from etcd",
+    meaning: "the user lets the operator remove the external members from etcd. Their pods are \
+        first detached from their StatefulSet, so that they are not recreated",
     tell: |state, _| {
         state.require_cluster()?;
         let why = "there are no external members to remove at this point, because the cluster \

@@ -130,10 +130,10 @@ fn validate_manifest_and_record_size(
     Ok(())
 }
 
-/// Default fields for the actions that control whether the user runs the commands recommended in status conditions.
+/// Default fields for `follow all advice` and related actions. *Advice* is a kubectl command in a status condition.
 ///
-/// These actions are valid only in `unscripted` scenarios. A recommended command can discard data at any time, and
-/// other scenarios do not tolerate that loss.
+/// Such a command can discard data at any time. Only `unscripted` scenarios tolerate that, so only they may use these
+/// actions.
 const ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
@@ -151,9 +151,9 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "from now on, the user runs the commands that status conditions recommend, each \
-        after this delay. Unlike with `follow all advice`, the user does not approve restarts, so \
-        they wait for a maintenance window",
+    meaning: "from now on, whenever a status condition recommends a command, the user runs it \
+        after this delay. The exception is the command that approves member restarts outside a \
+        maintenance window",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };

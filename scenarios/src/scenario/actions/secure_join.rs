@@ -50,8 +50,8 @@ pub(crate) static ENABLE_EXTERNAL_PASSWORD: ActionDefinition = ActionDefinition 
 
 pub(crate) static REMOVE_EXTERNAL_PEER_CA_KEY: ActionDefinition = ActionDefinition {
     words: "withhold the key of the external cluster's CA",
-    meaning: "the user removes `peer-ca.key` from the Secret for joining the external cluster, so \
-        the operator cannot sign peer certificates with that cluster's CA",
+    meaning: "the user removes `peer-ca.key` from the Secret that holds the external cluster's \
+        credentials. The operator then cannot sign peer certificates with the external CA",
     tell: |state, _| require_external_tls(state),
     act: |user, _, _| Box::pin(user.remove_join_secret_ca_key()),
     ..ACTION_DEFAULTS
@@ -80,9 +80,9 @@ pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
 
 static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
     words: "stop trusting the external cluster's CA",
-    meaning: "the user sets `spec.tls.trustJoinedCAForClients` to false, so members stop \
-        accepting client certificates from the external cluster's CA. Before that, the test \
-        clients switch to the EtcdCluster's own client certificate",
+    meaning: "the test clients switch to the EtcdCluster's own client certificate. The user then \
+        sets `spec.tls.trustJoinedCAForClients` to false, so members reject client certificates \
+        from the external cluster's CA",
     tell: |state, _| {
         state.require_cluster()?;
         state.awaits_signer = true;

@@ -39,8 +39,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the second cluster at size <size> within <duration>",
-        "the cluster from the line `create a second cluster of size SIZE` has this many healthy \
-         voting members, and its status lists them",
+        "the second EtcdCluster that the scenario created has this many healthy voting members, \
+         and its status lists them",
         |values| {
             build_member_count_expectation(values, |count, within| Expectation::Beside {
                 count,
@@ -103,8 +103,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "continuous backup has stored all writes made before the line `record a restore target`, \
-         according to the EtcdCluster status",
+        "the EtcdCluster status shows that continuous backup has caught up to the revision saved \
+         by `record a restore target`",
         |values| {
             extract_single_duration_argument(values)
                 .map(|within| Expectation::MomentStored { within })
@@ -140,7 +140,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect no write stalled longer than <duration>",
-        "in this step, clients never went longer than this without an acknowledged write",
+        "in this step, the longest gap between acknowledged writes was at most DURATION",
         |values| {
             extract_single_duration_argument(values).map(|longest| Expectation::NoStall { longest })
         },
@@ -208,8 +208,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect the restore target is readable",
-        "every key that existed at the line `record a restore target` still exists, with the same \
-         value or one that a client wrote later",
+        "every key that existed when `record a restore target` ran still exists. Its value is the \
+         same, unless a client has overwritten it since",
         Expectation::MomentReadable,
     ),
     expectation_without_args(

@@ -18,8 +18,8 @@ static CONDITIONAL_FAULT_SENTENCES: LazyLock<Vec<Sentence>> = LazyLock::new(|| {
     let announced = AwaitedClusterState::ALL.iter().map(|(words, situation)| Sentence {
         form: Cow::Owned(format!("when {words} : <fault>")),
         places: &[FileSection::Step],
-        meaning: "injects FAULT as soon as the condition after `when` is seen to be true. The \
-            scenario continues in the meantime",
+        meaning: "injects FAULT as soon as the cluster is observed in this state. The scenario \
+            continues in the meantime",
         make: StatementBuilder::When(*situation),
     });
     announced.collect()

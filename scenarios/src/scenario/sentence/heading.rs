@@ -49,9 +49,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "unscripted",
-        "marks a scenario whose actions may overlap in any order, such as a randomly generated \
-         one. An action that cannot run is skipped. The operator must still accept every valid \
-         spec, and keep every write that the user did not ask to discard",
+        "lets actions overlap and come in any order, as in randomly generated scenarios. An \
+         action that cannot run is skipped. The run fails if the operator rejects a valid spec or \
+         loses writes without the user's consent",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -106,8 +106,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "clock skew is up to <duration>",
-        "each node's clock is ahead of or behind the API server's by at most DURATION. This \
-         shifts the timestamps that kubelets write in pod status",
+        "each node's clock differs from the API server's clock by up to DURATION. This shifts the \
+         timestamps that kubelets write in pod status",
         |values| parse_duration_setting(values, EnvironmentSetting::ClockSkew),
     ),
     header_line_with_args(
@@ -129,8 +129,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_with_args(
         "the backup store takes <duration> per snapshot",
-        "sets how long a snapshot takes to upload or download. A backup's manifest and log files \
-         each take 1% of that time",
+        "sets how long a snapshot takes to upload or download. Smaller backup files (metadata and \
+         archived writes) each take 1% of that time",
         |values| parse_duration_setting(values, EnvironmentSetting::SnapshotTransfer),
     ),
     header_line_without_args(

@@ -70,7 +70,7 @@ pub struct Sentence {
     pub(super) make: StatementBuilder,
 }
 
-/// The rule that builds a [`Statement`] from the placeholder values of a line that matched a pattern.
+/// How to turn a scenario line's arguments, such as a size or a duration, into a [`Statement`].
 #[derive(Clone)]
 pub(super) enum StatementBuilder {
     /// A fixed statement that takes no values.
@@ -96,12 +96,12 @@ impl Sentence {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
-    /// Whether this pattern is a plain fault with no trigger. Only such a pattern may follow `in 5s:`, `when ...:` etc.
+    /// Whether this pattern is a bare fault, such as `kill the leader`. Only those may follow a trigger like `in 5s:`.
     pub(super) fn is_immediate_fault(&self) -> bool {
         matches!(self.make, StatementBuilder::Fault(_))
     }
 
-    /// Builds the statement, or returns `None` if `values` do not match the sentence's slots.
+    /// Builds the statement for a line with the arguments `values`. Returns `None` if they do not fit this pattern.
     pub(super) fn build_statement(&self, values: &[SlotValue]) -> Option<Statement> {
         match &self.make {
             StatementBuilder::Always(statement) => Some(statement.clone()),

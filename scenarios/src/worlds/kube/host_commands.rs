@@ -102,9 +102,9 @@ impl HostCommandTable {
         }
         let name = command.name();
         Err(unsupported_error(&format!(
-            ". This fault needs a shell command that can access the nodes. Define the command \
-             `{name}` in a YAML file, as described in docs/harness/real-clusters.md. Pass that \
-             file with --commands FILE"
+            ". You must supply the shell commands that start and end this fault. \
+             Define the command `{name}` in a YAML file, and pass that file with --commands FILE. \
+             See docs/harness/real-clusters.md"
         )))
     }
 
