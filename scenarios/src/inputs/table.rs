@@ -22,7 +22,7 @@ pub(crate) struct InputTable {
     #[cfg_attr(not(test), expect(dead_code, reason = "only the test of the table reads it"))]
     pub(crate) exemptions: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, AnnotationEntry>,
-    pub(crate) actions: Vec<NonClusterUserAction>,
+    pub(crate) actions: Vec<ActionOnOtherObject>,
     pub(crate) prefixes: Vec<ScenarioPrefix>,
     /// The objects that a spec can refer to and that must be created first. Maps each object's name to alternative
     /// scenario lines that create it.
@@ -106,7 +106,7 @@ pub(crate) struct AnnotationEntry {
 /// in `lines`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct NonClusterUserAction {
+pub(crate) struct ActionOnOtherObject {
     pub(crate) lines: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the action to be possible.

@@ -31,22 +31,23 @@ impl InputTable {
             (_, true) => SpecValidity::Unknown,
             _ => SpecValidity::Valid,
         };
-        of_rules.max(self.validity_of_children(spec, "", spec))
+        of_rules.max(self.validity_of_subfields(spec, "", spec))
     }
 
-    fn validity_of_children(&self, spec: &Value, prefix: &str, object: &Value) -> SpecValidity {
+    fn validity_of_subfields(&self, spec: &Value, prefix: &str, object: &Value) -> SpecValidity {
         let children = object.as_object().into_iter().flatten();
-        let each = children.map(|(key, it)| self.validity_at(spec, &format!("{prefix}{key}"), it));
+        let each =
+            children.map(|(key, it)| self.validity_of_field(spec, &format!("{prefix}{key}"), it));
         each.max().unwrap_or(SpecValidity::Unknown)
     }
 
-    fn validity_at(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
+    fn validity_of_field(&self, spec: &Value, path: &str, value: &Value) -> SpecValidity {
         if let Some(prescribed) = self.value_forced_by_other_field(spec, path) {
             return if prescribed == value { SpecValidity::Valid } else { SpecValidity::Unknown };
         }
         let is_group = self.fields_under(path).any(|(row, _)| row != path);
         if is_group && value.as_object().is_some_and(|it| !it.is_empty()) {
-            return self.validity_of_children(spec, &format!("{path}."), value);
+            return self.validity_of_subfields(spec, &format!("{path}."), value);
         }
         self.fields.get(path).map_or(SpecValidity::Unknown, |field| field.validity(spec, value))
     }

@@ -16,7 +16,7 @@ pub(crate) struct AcknowledgedWrite {
 }
 
 #[derive(Debug)]
-struct LedgerWrite {
+struct RecordedWrite {
     parent: Option<WriteId>,
     sent: Duration,
     /// The etcd revision of the write; `None` while its outcome is unknown.
@@ -35,7 +35,7 @@ pub(crate) struct WriteLoss {
 
 #[derive(Debug, Default)]
 pub(crate) struct WriteLedger {
-    writes: Vec<LedgerWrite>,
+    writes: Vec<RecordedWrite>,
     /// The write whose value the client last saw in the key.
     head: Option<WriteId>,
     last_acknowledged: Option<AcknowledgedWrite>,
@@ -47,7 +47,7 @@ pub(crate) struct WriteLedger {
 impl WriteLedger {
     /// Records a compare-and-swap that is about to be sent. Returns `(expected value, new value)`.
     pub(crate) fn record_write_sent(&mut self, now: Duration) -> (Option<WriteId>, WriteId) {
-        self.writes.push(LedgerWrite { parent: self.head, sent: now, revision: None });
+        self.writes.push(RecordedWrite { parent: self.head, sent: now, revision: None });
         (self.head, self.writes.len() - 1)
     }
 
@@ -80,7 +80,10 @@ impl WriteLedger {
 
     /// Returns the last acknowledged write, but only if the etcd cluster `cluster_id` (in hex) acknowledged it. After a
     /// cluster is deleted and recreated, its old pods can still acknowledge writes while they terminate.
-    pub(crate) fn last_acknowledged_by(&self, cluster_id: &str) -> Option<AcknowledgedWrite> {
+    pub(crate) fn last_write_acked_by_cluster(
+        &self,
+        cluster_id: &str,
+    ) -> Option<AcknowledgedWrite> {
         let is_same_cluster = u64::from_str_radix(cluster_id, 16) == Ok(self.last_cluster_id);
         self.last_acknowledged.filter(|_| is_same_cluster)
     }
@@ -95,7 +98,7 @@ impl WriteLedger {
     }
 
     fn acknowledged_write(&self, id: WriteId) -> Option<AcknowledgedWrite> {
-        let LedgerWrite { sent, revision, .. } = self.writes[id];
+        let RecordedWrite { sent, revision, .. } = self.writes[id];
         Some(AcknowledgedWrite { revision: revision?, sent })
     }
 }
@@ -129,8 +132,8 @@ mod tests {
     #[test]
     fn a_write_counts_only_for_the_cluster_that_acknowledged_it() {
         let ledger = three_writes();
-        assert_eq!(ledger.last_acknowledged_by("1f").map(|it| it.revision), Some(12));
-        assert_eq!(ledger.last_acknowledged_by("2e"), None);
+        assert_eq!(ledger.last_write_acked_by_cluster("1f").map(|it| it.revision), Some(12));
+        assert_eq!(ledger.last_write_acked_by_cluster("2e"), None);
     }
 
     #[test]

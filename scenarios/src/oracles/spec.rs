@@ -19,7 +19,7 @@ const SPEC_REJECTION_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The condition reasons that the operator reports when a spec is valid, but cannot be applied to the cluster in its
 /// current state. An example is a request to shrink the volumes.
-const STATE_BASED_REJECTION_REASONS: [&str; 6] = [
+const CANNOT_APPLY_SPEC_REASONS: [&str; 6] = [
     // A reason of `CertificatesValid`, for example when TLS is disabled while EtcdUsers exist.
     "Refused",
     "UpgradePathRefused",
@@ -39,7 +39,7 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
     let mut reasons =
         current.filter_map(|it| Some((it["reason"].as_str()?, it["message"].as_str()?)));
     reasons.find(|(reason, _)| {
-        INVALID_SPEC_REASONS.contains(reason) || STATE_BASED_REJECTION_REASONS.contains(reason)
+        INVALID_SPEC_REASONS.contains(reason) || CANNOT_APPLY_SPEC_REASONS.contains(reason)
     })
 }
 

@@ -35,7 +35,7 @@ const STALE_STATUS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 const STABILITY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After a fault, the operator's API requests are counted for at least this long to check that it is idle again.
-const MIN_IDLE_CHECK_PERIOD: Duration = Duration::from_secs(5);
+const MIN_IDLE_MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
 /// How long to wait for the first acknowledged write. Without one, the check that reads writes back fails.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -236,7 +236,7 @@ impl ScenarioRun<'_> {
         let seen = self.faults.last_fault_end().map(|over| over + WATCH_RECONNECT_PERIOD);
         let rests = (began + CLEANUP_GRACE_PERIOD).max(seen.unwrap_or_default());
         let end = (began + duration.duration())
-            .max(seen.map_or(began, |seen| seen + MIN_IDLE_CHECK_PERIOD));
+            .max(seen.map_or(began, |seen| seen + MIN_IDLE_MEASUREMENT_TIME));
         let mut first: Option<Observation> = None;
         let mut calls = None;
         loop {

@@ -71,7 +71,7 @@ impl ScenarioRun<'_> {
 
     async fn process_due_faults(&mut self) -> StepResult {
         self.heal_expired_faults().await?;
-        self.retarget_link_faults().await?;
+        self.move_network_faults_to_new_pods().await?;
         let now = self.user.elapsed();
         for fault in self.faults.take_due(now, self.last.as_ref()) {
             self.start_fault(fault, false).await?;
@@ -80,10 +80,10 @@ impl ScenarioRun<'_> {
     }
 
     /// Reapplies each pod-to-pod network fault after one of its pods is replaced. Otherwise the fault would end early.
-    async fn retarget_link_faults(&mut self) -> StepResult {
+    async fn move_network_faults_to_new_pods(&mut self) -> StepResult {
         let Some(observed) = &self.last else { return Ok(()) };
         for (fault, before, now) in self.faults.retarget_faults_to_replacement_pods(observed) {
-            self.add_fault_note(format!(
+            self.add_fault_timeline_entry(format!(
                 "fault: a pod was replaced, and the network fault `{fault}` continues on the new \
                  pod. It now affects {now}"
             ));
@@ -93,7 +93,7 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
-    fn add_fault_note(&mut self, message: String) {
+    fn add_fault_timeline_entry(&mut self, message: String) {
         self.add_timeline_entry(TimelineEntrySource::Fault, message);
     }
 
@@ -157,7 +157,7 @@ impl ScenarioRun<'_> {
         must_inject: bool,
     ) -> StepResult {
         let suffix = victim.as_ref().map_or(String::new(), |victim| format!(" ({victim})"));
-        self.add_fault_note(format!("fault: {fault}{suffix}"));
+        self.add_fault_timeline_entry(format!("fault: {fault}{suffix}"));
         let now = self.user.elapsed();
         self.faults.count_fault_injection(&fault);
         if self.faults.extend_if_active(&fault, victim.as_ref(), now) {
@@ -173,17 +173,19 @@ impl ScenarioRun<'_> {
                 return Ok(());
             }
             Err(failed @ Kubernetes { .. }) if !must_inject && !world.patience().is_zero() => {
-                self.add_fault_note(format!("could not inject the fault `{fault}`: {failed}"));
+                self.add_fault_timeline_entry(format!(
+                    "could not inject the fault `{fault}`: {failed}"
+                ));
                 return Ok(());
             }
             Err(failed @ (Kubernetes { .. } | Etcd(_))) if self.scenario.unscripted => {
-                self.add_fault_note(format!("fault: skipped, {failed}"));
+                self.add_fault_timeline_entry(format!("fault: skipped, {failed}"));
                 self.record_fault_without_target(&fault);
                 return Ok(());
             }
             done => done?,
         }
-        self.record_fault_coverage_and_marker(&fault, victim.as_ref());
+        self.count_and_report_fault(&fault, victim.as_ref());
         self.unchecked_faults.push(fault.to_string());
         self.faults.record_start(fault, victim, now);
         Ok(())
@@ -223,14 +225,14 @@ impl ScenarioRun<'_> {
     }
 
     /// Counts the injection for fuzzing coverage, and emits an event that marks it in the run's diagram.
-    fn record_fault_coverage_and_marker(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
+    fn count_and_report_fault(&mut self, fault: &Fault, victim: Option<&FaultVictim>) {
         let circumstance = ClusterStateAtFault::from_observation(self.last.as_ref());
         let met = format!("{} {}", fault.kind_name(), circumstance.label());
         *self.situations.entry(met).or_default() += 1;
         let about =
             if fault.duration().is_some() { MarkerKind::FaultBegins } else { MarkerKind::Fault };
         let pod = victim.map(|victim| victim.pod.clone());
-        self.emit_marker(about, fault.to_string(), pod);
+        self.emit_diagram_marker(about, fault.to_string(), pod);
     }
 
     /// Tells the checks which damage `fault` is about to cause, so that they do not blame the operator for it.
@@ -255,7 +257,7 @@ impl ScenarioRun<'_> {
         let pods: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target among the existing pods ({there})");
-        self.add_fault_note(format!("fault: {reason}"));
+        self.add_fault_timeline_entry(format!("fault: {reason}"));
         if must_inject && !fault.picks_victim_at_injection() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
@@ -273,10 +275,10 @@ impl ScenarioRun<'_> {
             }
             healed => {
                 healed?;
-                self.add_fault_note(format!("fault ended: {fault}"));
+                self.add_fault_timeline_entry(format!("fault ended: {fault}"));
                 self.faults.record_end(victim, self.user.elapsed());
                 let pod = victim.map(|victim| victim.pod.clone());
-                self.emit_marker(MarkerKind::FaultEnds, fault.to_string(), pod);
+                self.emit_diagram_marker(MarkerKind::FaultEnds, fault.to_string(), pod);
             }
         }
         Ok(())

@@ -282,7 +282,7 @@ impl ScenarioRun<'_> {
     /// Performs a user action. If it deletes or restores the cluster's data, also stops or restarts the test clients.
     async fn perform_user_action(&mut self, action: &UserAction) -> StepResult {
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {action}"));
-        self.emit_marker(MarkerKind::User, action.to_string(), None);
+        self.emit_diagram_marker(MarkerKind::User, action.to_string(), None);
         if self.scenario.unscripted {
             return self.try_user_action(action).await;
         }
@@ -396,7 +396,7 @@ impl ScenarioRun<'_> {
             violations.extend(found.into_iter().filter(|it| self.monitor.record_violation(it)));
         }
         for violation in violations {
-            self.emit_marker(MarkerKind::Violation, violation.to_string(), None);
+            self.emit_diagram_marker(MarkerKind::Violation, violation.to_string(), None);
             let what = format!("VIOLATION {violation}");
             self.add_timeline_entry_at(observed.at, TimelineEntrySource::Violation, what);
         }
@@ -419,7 +419,7 @@ impl ScenarioRun<'_> {
         }
     }
 
-    fn emit_marker(&mut self, kind: MarkerKind, label: String, pod_name: Option<String>) {
+    fn emit_diagram_marker(&mut self, kind: MarkerKind, label: String, pod_name: Option<String>) {
         let at = self.user.elapsed();
         (self.emit)(RunEvent::Marked(DiagramMarker {
             at,

@@ -19,7 +19,7 @@ const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Between soak steps, the simulated network runs in a faster mode that does not support faults. It must return to
 /// normal mode at least this long before the next step.
-const IDLE_MODE_EXIT_LEAD_TIME: Duration = Duration::from_secs(10);
+const NETWORK_WAKE_UP_MARGIN: Duration = Duration::from_secs(10);
 
 /// The longest time that an idle soak run goes without checking and clearing the test clients' request log.
 const MAX_HISTORY_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -67,7 +67,7 @@ impl ScenarioRun<'_> {
         while self.user.elapsed() < end {
             let left = end - self.user.elapsed();
             // Idle mode can only be left at the next observation, so allow for that interval.
-            let rests = left > IDLE_MODE_EXIT_LEAD_TIME + IDLE_OBSERVE_INTERVAL
+            let rests = left > NETWORK_WAKE_UP_MARGIN + IDLE_OBSERVE_INTERVAL
                 && self.faults.next_event_time().is_none();
             self.user.set_fault_free(rests);
             self.advance_time_with_interval(left, IDLE_OBSERVE_INTERVAL).await?;

@@ -102,8 +102,9 @@ pub(crate) fn current_and_older_patterns() -> impl Iterator<Item = (&'static str
 /// Rewrites a scenario line in its older wording. For example, `resume the cluster` becomes `end the pause`. Returns
 /// `None` if the line has no older wording.
 pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
-    let matches = current_and_older_patterns()
-        .filter_map(|(form, alias)| Some((form.len(), rewrite_as_alias(sentence, form, alias)?)));
+    let matches = current_and_older_patterns().filter_map(|(form, alias)| {
+        Some((form.len(), rewrite_in_older_wording(sentence, form, alias)?))
+    });
     // A slot matches any text, so the longest pattern is the right one.
     matches.max().map(|(_, text)| text)
 }
@@ -112,7 +113,7 @@ pub(crate) fn to_older_syntax(sentence: &str) -> Option<String> {
 /// becomes `add 2 members elsewhere`.
 ///
 /// Returns `None` if `sentence` does not match `current_pattern`.
-fn rewrite_as_alias(
+fn rewrite_in_older_wording(
     sentence: &str,
     current_pattern: &'static str,
     older_pattern: &'static str,

@@ -70,7 +70,7 @@ impl FaultTargetValidator {
 }
 
 /// Returns an error message if `words` name a pod of another cluster, such as `other-0` when `cluster` is `demo`.
-pub(super) fn foreign_pod_name_error(words: &[Word], cluster: &str) -> Option<String> {
+pub(super) fn error_for_pod_of_other_cluster(words: &[Word], cluster: &str) -> Option<String> {
     let mut pods = words.iter().filter_map(slot::parse_pod_name);
     let (name, ordinal) = pods.find(|(name, _)| !name.eq_ignore_ascii_case(cluster))?;
     Some(format!(

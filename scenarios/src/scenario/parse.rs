@@ -7,7 +7,7 @@ use simulator::kubernetes::control_plane::VolumeTopology;
 use super::{
     Action, Cluster, Diagnostic, Expectation, Instruction, KubernetesSetup, Scenario,
     ScenarioOptions, Step, Traffic,
-    fault_target::{FaultTargetValidator, foreign_pod_name_error},
+    fault_target::{FaultTargetValidator, error_for_pod_of_other_cluster},
     lexer::{Word, split_words},
     matching,
     sentence::{FileSection, Statement},
@@ -114,7 +114,7 @@ impl<'a> ScenarioParser<'a> {
             Ok(statement) => {
                 if let Statement::Do(Action::Strike(_)) = &statement
                     && let Some(cluster) = &self.cluster
-                    && let Some(why) = foreign_pod_name_error(&words, &cluster.name)
+                    && let Some(why) = error_for_pod_of_other_cluster(&words, &cluster.name)
                 {
                     self.add_line_error(line, why);
                 }

@@ -53,7 +53,7 @@ pub(super) fn syntax_diagnostic(
         _ => "unexpected text starts here".to_owned(),
     };
     diagnostic.help = closest_keyword.map(|literal| format!("did you mean `{literal}`?"));
-    diagnostic.allowed = patterns_matching_until_error(words, mismatch, section);
+    diagnostic.allowed = suggest_patterns_for_error(words, mismatch, section);
     let begins = mismatch.at == 0 || words[mismatch.at - 1].text == ":";
     if let Some(word) = found.filter(|_| begins && mismatch.expected.len() > MAX_SUGGESTIONS) {
         diagnostic.message = match mismatch.at {
@@ -97,7 +97,7 @@ fn join_alternatives(expected: &[String]) -> String {
 }
 
 /// Returns the valid line patterns to suggest for a syntax error. Each one matches the line up to the error's position.
-fn patterns_matching_until_error(
+fn suggest_patterns_for_error(
     words: &[Word],
     mismatch: &SentenceMismatch,
     section: FileSection,

@@ -66,7 +66,7 @@ impl UnscriptedScenarioGenerator {
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {
-            0 => self.push_edit_effect_expectation(),
+            0 => self.push_check_that_edit_takes_effect(),
             // A cluster that has joined another one keeps etcd's defaults, which a new cluster does not have.
             1 if !self.spec.has_field("bootstrap.join") => {
                 self.push_oracle_expectation(Oracle::SameAsNew, BACKUP_OR_STARTUP_TIMEOUT_SECS)
@@ -75,7 +75,7 @@ impl UnscriptedScenarioGenerator {
         }
     }
 
-    fn push_edit_effect_expectation(&mut self) {
+    fn push_check_that_edit_takes_effect(&mut self) {
         let patch = match self.random.random_bool(0.4) {
             true => self.spec.set_invalid_value(&mut self.random),
             false => self.spec.edit_with_immediate_effect(&mut self.random),

@@ -22,7 +22,7 @@ use crate::{
 
 pub(in crate::fuzz) fn check_scenario_is_passable(scenario: &Scenario) -> Result<(), &'static str> {
     let (done, obstacles) = (Vec::new(), BTreeSet::new());
-    let mut state = UnscriptedFairnessChecker { scenario, spec: Value::Null, done, obstacles };
+    let mut state = PassableScenarioChecker { scenario, spec: Value::Null, done, obstacles };
     for line in scenario.instructions() {
         match line {
             Instruction::Do(Action::User(action)) => state.apply_action(action)?,
@@ -47,14 +47,14 @@ enum OperatorBlocker<'a> {
     Annotation(&'a str),
 }
 
-struct UnscriptedFairnessChecker<'a> {
+struct PassableScenarioChecker<'a> {
     scenario: &'a Scenario,
     spec: Value,
     done: Vec<&'a Instruction>,
     obstacles: BTreeSet<OperatorBlocker<'a>>,
 }
 
-impl<'a> UnscriptedFairnessChecker<'a> {
+impl<'a> PassableScenarioChecker<'a> {
     fn apply_action(&mut self, action: &'a UserAction) -> Result<(), &'static str> {
         if action.row.data == DataEffect::Begins {
             self.spec = self.scenario.cluster.to_etcd_cluster_spec();

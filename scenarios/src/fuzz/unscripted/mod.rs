@@ -34,7 +34,7 @@ use crate::{
 };
 
 /// The fraction of unscripted scenarios that check only invariants, and end without waiting for the cluster to recover.
-const INVARIANTS_ONLY_SCENARIO_PROBABILITY: f64 = 0.25;
+const SKIP_FINAL_CHECKS_PROBABILITY: f64 = 0.25;
 
 /// The probability that a scenario is limited to a few kinds of operation and one or two spec fields.
 ///
@@ -119,7 +119,7 @@ impl UnscriptedScenarioGenerator {
         let mut state = ScenarioState::new(&cluster, true, &surroundings.own);
         state.unscripted = true;
         Self {
-            is_safety_only: random.random_bool(INVARIANTS_ONLY_SCENARIO_PROBABILITY),
+            is_safety_only: random.random_bool(SKIP_FINAL_CHECKS_PROBABILITY),
             is_narrow,
             short_waits_left: match !is_narrow && random.random_bool(0.4) {
                 true => random.random_range(1..=6),

@@ -50,13 +50,13 @@ const BUILT_IN_OPERATIONS: [(RandomOperationKind, f64, u32); 9] = [
     (RandomOperationKind::RepeatAdvice, 0.3, 1),
 ];
 
-const INPUT_TABLE_OPERATION_WEIGHT: u32 = 2;
+const YAML_DEFINED_OPERATION_WEIGHT: u32 = 2;
 
 impl UnscriptedScenarioGenerator {
     pub(super) fn push_creation_phase(&mut self) {
         self.create_prerequisites();
         self.push_create_cluster();
-        self.push_random_advice_policy();
+        self.push_random_reaction_to_status_advice();
         match self.prefix {
             Some(prefix) => self.push_opening_sequence(prefix),
             None if self.short_waits_left > 0 => self.push_wait(100),
@@ -81,7 +81,7 @@ impl UnscriptedScenarioGenerator {
 
     fn choose_operations(&mut self) -> Vec<(RandomOperationKind, u32)> {
         use RandomOperationKind::{Annotate, Other};
-        let weight = INPUT_TABLE_OPERATION_WEIGHT;
+        let weight = YAML_DEFINED_OPERATION_WEIGHT;
         let annotations =
             INPUT_TABLE.annotations.iter().filter(|(_, it)| it.when == WhenSettable::Always);
         let annotations = annotations.map(|(key, it)| (Annotate(key, it), it.odds, weight));
@@ -141,7 +141,7 @@ impl UnscriptedScenarioGenerator {
             LoseData => self.push_data_loss_fault(),
             Damage => self.push_corruption_fault(|_| true),
             Recreate => self.recreate_cluster(),
-            ChangeReaction => self.push_random_advice_policy(),
+            ChangeReaction => self.push_random_reaction_to_status_advice(),
             RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
             }
@@ -288,7 +288,7 @@ impl UnscriptedScenarioGenerator {
         true
     }
 
-    fn push_random_advice_policy(&mut self) -> bool {
+    fn push_random_reaction_to_status_advice(&mut self) -> bool {
         let seconds = *[1, 1, 5, 30, 120].choose(&mut self.random).unwrap_or(&1);
         let delay = [SlotValue::Span(span_from_secs(seconds))];
         let line = match self.random.random_range(0..10) {

@@ -10,7 +10,7 @@ use crate::{
     scenario::{Action, Instruction, actions::generic::PATCH_SPEC, parse::parse_instruction},
 };
 
-const SCENARIO_PREFIX_PROBABILITY: f64 = 0.1;
+const FIXED_OPENING_PROBABILITY: f64 = 0.1;
 
 /// Randomly decides whether the scenario starts with one of the predefined instruction sequences in `table.yaml`. If
 /// so, returns that sequence and sets the `spec` fields that the sequence needs.
@@ -24,7 +24,7 @@ pub(super) fn maybe_choose_opening_sequence(
         kinds.iter().any(|kind| kind.kind_name() == it.fault.kind_name())
     };
     let prefix = INPUT_TABLE.prefixes.choose(random);
-    let prefix = prefix.filter(|_| random.random_bool(SCENARIO_PREFIX_PROBABILITY))?;
+    let prefix = prefix.filter(|_| random.random_bool(FIXED_OPENING_PROBABILITY))?;
     // A cluster that joins another one has no members of its own at first.
     let fits = prefix_instructions(prefix).all(is_allowed) && !spec.has_field("bootstrap.join");
     (fits && spec.merge_patch_if_valid(&prefix.spec, WhenSettable::FirstCreation)).then_some(prefix)

@@ -170,7 +170,7 @@ impl RecoveryRequests {
     }
 
     /// Whether any request dates from before `cluster` replaced a deleted EtcdCluster of the same name.
-    pub(crate) fn has_request_from_before(&self, cluster: &DataLineage) -> bool {
+    pub(crate) fn has_request_for_earlier_cluster(&self, cluster: &DataLineage) -> bool {
         self.0.iter().any(|it| it.lineage_at_request.uid != cluster.uid)
     }
 

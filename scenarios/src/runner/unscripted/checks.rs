@@ -136,7 +136,7 @@ impl ScenarioRun<'_> {
                      only the external members serve clients"
                         .to_owned(),
                 ),
-                (true, _) => waiting_on_stuck_operator(resource),
+                (true, _) => describe_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
                     DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
                 }
@@ -155,7 +155,7 @@ impl ScenarioRun<'_> {
         resource: &ObservedCluster,
     ) -> ExpectationProgress {
         self.find_unrecoverable_state(observed, resource)
-            .unwrap_or_else(|| waiting_on_stuck_operator(resource))
+            .unwrap_or_else(|| describe_stuck_operator(resource))
     }
 
     fn find_unrecoverable_state(
@@ -243,7 +243,7 @@ impl ScenarioRun<'_> {
                      reason {reason}"
                 )),
                 (None, Ok(())) if is_ready => Done,
-                (None, _) if is_version_change_missing_backup_store(&run.oracles.object) => DeadEnd(
+                (None, _) if lacks_backup_store_for_version_change(&run.oracles.object) => DeadEnd(
                     "the store in spec.backup.store does not exist in the simulator. The operator \
                      must save a backup there before it changes the etcd version"
                         .to_owned(),
@@ -291,7 +291,7 @@ impl ScenarioRun<'_> {
     }
 
     /// Reads the cluster's PVC sizes and the objects that it owns. Together, they show the effect of any spec edit.
-    async fn read_applied_settings(
+    async fn read_pvc_sizes_and_objects(
         &mut self,
         cluster: &Value,
     ) -> Result<(BTreeSet<String>, FlattenedObjects), RunFailure> {
@@ -306,7 +306,7 @@ impl ScenarioRun<'_> {
         patch: &YamlFlowMapping,
     ) -> StepResult {
         let cluster = self.oracles.object.clone();
-        let before = self.read_applied_settings(&cluster).await?;
+        let before = self.read_pvc_sizes_and_objects(&cluster).await?;
         let what = format!("user: patch the spec with {patch}");
         self.add_timeline_entry(TimelineEntrySource::User, what);
         self.record_resize();
@@ -314,7 +314,7 @@ impl ScenarioRun<'_> {
             .await?;
         self.poll_until_done(expectation, async |run| {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
-            Ok(match is_rejected || run.read_applied_settings(&cluster).await? != before {
+            Ok(match is_rejected || run.read_pvc_sizes_and_objects(&cluster).await? != before {
                 true => Done,
                 false => Waiting(format!(
                     "the operator neither applied nor rejected the change to {}",
@@ -377,7 +377,7 @@ fn skips_a_minor_release(object: &Value) -> bool {
 }
 
 /// Whether a minor version change can never start, because it needs a backup and the backup store is unreachable.
-fn is_version_change_missing_backup_store(cluster: &Value) -> bool {
+fn lacks_backup_store_for_version_change(cluster: &Value) -> bool {
     cluster["spec"]["backup"]["store"].is_object()
         && !INPUT_TABLE.has_reachable_store(&cluster["spec"])
         && spec_and_status_minor_versions(cluster)
@@ -388,7 +388,7 @@ fn is_version_change_missing_backup_store(cluster: &Value) -> bool {
 ///
 /// The message quotes only the `reason` of the `Degraded` or `Progressing` condition. Leaving out the details gives
 /// failures with the same cause the same text.
-fn waiting_on_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
+fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));
     let reason = reason.unwrap_or("none");

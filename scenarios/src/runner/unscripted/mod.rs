@@ -164,7 +164,7 @@ impl ScenarioRun<'_> {
     fn log_recommended_command(&mut self, command: String) -> String {
         let what = format!("follows the advice in the status and runs `{command}`");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
-        self.emit_marker(MarkerKind::User, what, None);
+        self.emit_diagram_marker(MarkerKind::User, what, None);
         command
     }
 

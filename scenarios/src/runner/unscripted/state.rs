@@ -55,11 +55,11 @@ impl OracleState {
     }
 
     /// Returns when the last acknowledged write was sent, or `None` if it went to an earlier, deleted cluster.
-    fn last_write_to(&self, cluster: &DataLineage) -> Option<Duration> {
-        if !self.requests.has_request_from_before(cluster) {
+    fn last_write_time_for_cluster(&self, cluster: &DataLineage) -> Option<Duration> {
+        if !self.requests.has_request_for_earlier_cluster(cluster) {
             return self.last_acked_write_sent_at();
         }
-        Some(self.ledger.as_ref()?.lock().last_acknowledged_by(&cluster.cluster_id)?.sent)
+        Some(self.ledger.as_ref()?.lock().last_write_acked_by_cluster(&cluster.cluster_id)?.sent)
     }
 
     pub(super) fn record_data_damage(&mut self) {
@@ -111,7 +111,8 @@ impl OracleState {
                 && !it.annotations.contains_key(PAUSED_ANNOTATION)
         };
         let rejects_restore = self.is_restore_rejected(observed, now);
-        let last_write = self.last_write_to(lineage.as_ref().unwrap_or(&self.lineage));
+        let last_write =
+            self.last_write_time_for_cluster(lineage.as_ref().unwrap_or(&self.lineage));
         self.requests.update_request_states(&RecoveryObservation {
             at: observed.at,
             lineage: lineage.as_ref(),

@@ -134,7 +134,7 @@ fn validate_manifest_and_record_size(
 ///
 /// Such a command can discard data at any time. Only `unscripted` scenarios tolerate that, so only they may use these
 /// actions.
-const ADVICE_ACTION_DEFAULTS: ActionDefinition =
+const STATUS_ADVICE_ACTION_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -146,7 +146,7 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
         Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
     },
-    ..ADVICE_ACTION_DEFAULTS
+    ..STATUS_ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -159,7 +159,7 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
         Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
     },
-    ..ADVICE_ACTION_DEFAULTS
+    ..STATUS_ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -167,7 +167,7 @@ pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     meaning: "from now on the user ignores the commands that status conditions recommend (the \
          default)",
     act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.set_policy(None))),
-    ..ADVICE_ACTION_DEFAULTS
+    ..STATUS_ADVICE_ACTION_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
@@ -175,5 +175,5 @@ pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinitio
     meaning: "the user repeats the last command that a status condition recommended, even if it is \
          no longer recommended",
     act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.repeat_last_command())),
-    ..ADVICE_ACTION_DEFAULTS
+    ..STATUS_ADVICE_ACTION_DEFAULTS
 };
