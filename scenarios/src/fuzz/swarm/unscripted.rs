@@ -94,7 +94,7 @@ impl UnscriptedFaultPicker {
         weighted.choose(&mut self.random).copied()
     }
 
-    /// Picks a fault duration: 70% are short, 10% are long, and 20% are near one of [`FAILURE_DETECTION_TIMEOUTS_SECS`].
+    /// Picks a fault duration: 70% are short, 10% long, and 20% near one of [`FAILURE_DETECTION_TIMEOUTS_SECS`].
     fn draw_duration(&mut self, kind: &Fault) -> Option<Span> {
         let random = &mut self.random;
         let drawn = match random.random_range(0..10) {
