@@ -130,9 +130,9 @@ fn time_scaling_by_script(
     let timings = SecondsPerScalingStep::try_from(seconds).ok().filter(|_| output.status.success());
     timings.ok_or_else(|| {
         format!(
-            "the script must succeed and print one line for each of the {} scaling steps, with \
-             the member count and the seconds taken (such as `3 4.2`). It printed {text:?} and \
-             ended with {}",
+            "the script printed {text:?} and ended with {1}. It must succeed and print {0} lines, \
+             one per scaling step. Each line holds the member count and the seconds taken, such as \
+             `3 4.2`",
             count, output.status
         )
         .into()

@@ -15,8 +15,8 @@ pub struct DestructiveCall {
     /// The call as it appears in violation messages: `DELETE pods demo-1`.
     pub call: String,
     pub act: CallEffect,
-    /// The members and volumes that held the cluster's data just before the call. Empty if the call only ignored a
-    /// user's restriction (`Disturbs`) or changed an unowned object (`TouchesStranger`).
+    /// The members and volumes that held the cluster's data just before the call. Left empty if the call was recorded
+    /// only for ignoring a pause, skipping maintenance approval, or changing an object that no EtcdCluster owns.
     pub before: DataPlacement,
 }
 

@@ -246,8 +246,8 @@ impl Observation {
         self.pods.iter().chain(&self.others)
     }
 
-    /// Whether `member` belongs to an old cluster that an in-place restore had replaced by the time of `call`. After
-    /// the user has requested a restore, every member that is not a voter is assumed to be from the old cluster.
+    /// Whether an in-place restore had already replaced `member` when `call` was sent. This is assumed if the user has
+    /// requested a restore and `member` was not a voter at the time of the call.
     #[must_use]
     pub fn was_replaced_by_restore(&self, call: &DestructiveCall, member: u64) -> bool {
         let listed = || self.newest_member_list().map(|(_, list)| list.voter_ids());

@@ -99,7 +99,8 @@ impl Observation {
             if list.ids() != ids || list.voter_ids() != ids {
                 let name = &pod.name;
                 return Err(format!(
-                    "the membership that {name} reports differs from the expected one voter per pod"
+                    "the member list that {name} reports differs from the list of pods. Expected \
+                     one voter per pod and no other members"
                 ));
             }
         }

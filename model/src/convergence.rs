@@ -28,7 +28,7 @@ enum StepPriority {
     Operator,
 }
 
-/// A fault-free run that gets stuck or breaks a safety rule.
+/// A sequence of steps in which the cluster gets stuck or a safety rule is broken, although all faults have stopped.
 pub struct ConvergenceFailure {
     /// The steps of the run, each with the state before it.
     pub taken: Vec<(Step, World)>,
@@ -36,7 +36,7 @@ pub struct ConvergenceFailure {
     pub broken: BrokenRule,
 }
 
-/// Checks that states reach their spec once faults stop. Caches the states that passed, per [`StepPriority`].
+/// Checks that the cluster converges to its spec once faults stop. Remembers which states are known to converge.
 pub struct ConvergenceChecker {
     by_schedule: [(StepPriority, FingerprintSet); 2],
 }
@@ -179,5 +179,5 @@ fn is_ordinal_unused(member: &MemberState, objects: &OrdinalObjects) -> bool {
 fn describe_stuck_state(world: &World, decisions: &DecisionCache<'_>) -> String {
     let view = OperatorView::from_world(world, TimeSinceChange::Old, None);
     let plan = decisions.describe_plan(&view);
-    format!("{world}\n     the operator's plan after ten minutes in this state: {plan}")
+    format!("{world}\n     after ten minutes in this state, the operator's plan is: {plan}")
 }

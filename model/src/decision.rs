@@ -1,5 +1,5 @@
-//! Runs the operator's real planner, plan audit and status code on an [`OperatorView`] (what the operator observes),
-//! and converts the result to model types.
+//! Connects the model to the operator's real code, which plans an action, checks its safety and computes the status.
+//! The input is an [`OperatorView`] (what the operator observes), and the result is converted to the model's types.
 //!
 //! Each result is cached by its input. That is sound because the planner is a pure function.
 
@@ -40,7 +40,7 @@ pub enum ModelAction {
     DeleteClaim(u8),
 }
 
-/// A plan and the resulting status, in the model's types.
+/// What the operator decides in one reconcile pass: the objects to write, the action to take, and the new status.
 #[derive(Clone, Debug)]
 pub struct PlannerDecision {
     pub replicas: Option<u8>,
@@ -52,7 +52,7 @@ pub struct PlannerDecision {
     pub records: [MemberStatusEntry; MAX_MEMBERS],
     /// Whether the EtcdCluster status that this reconcile pass writes contains the etcd cluster ID.
     pub has_id: bool,
-    /// Whether the plan has no action and waits for nothing.
+    /// Whether the operator is idle: it has no action to take and nothing to wait for.
     pub settled: bool,
     /// The first problem that the operator's own safety check (the audit) finds in the plan, if any.
     pub finding: Option<String>,

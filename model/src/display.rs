@@ -68,7 +68,7 @@ impl World {
             },
             match (seen.record.member_ref, seen.record.volume) {
                 (RecordedMember::Present, Volume::Other) => {
-                    "its PVC differs from the one in status.members"
+                    "status.members still refers to an earlier PVC"
                 }
                 (RecordedMember::Present, _) => "listed in status.members",
                 (RecordedMember::Earlier, _) => {

@@ -3,7 +3,7 @@
 //! The rules are those of etcd 3.5 and 3.6 with `strict-reconfig-check` (`etcdserver/server.go`, `bootstrap.go`). A
 //! running learner counts as in sync.
 //!
-//! Invariants: a leader exists only while a majority of the voters is running, and is one of them.
+//! Invariants: the leader is a running voter. There is no leader unless a majority of the voters is running.
 
 use crate::{
     quorum::quorum,
@@ -106,7 +106,7 @@ impl World {
             }
     }
 
-    /// Commits `change`. Adding at an occupied ordinal, or changing a member that is gone, has no effect.
+    /// Commits `change`. Does nothing if the member to add already exists, or the member to promote or remove is gone.
     pub fn commit_membership_change(&mut self, change: MembershipChange) {
         match change {
             MembershipChange::Add(slot) => {
@@ -195,7 +195,7 @@ impl World {
         })
     }
 
-    /// Step: a running member publishes its client URLs to the cluster.
+    /// Returns the state after member `slot` publishes its client URLs, or `None` if it cannot or already has.
     pub fn publish_client_urls(&self, slot: usize) -> Option<Self> {
         let member = self.members[slot];
         let is_due = member.role != Role::None && member.published != Published::All;
@@ -205,7 +205,7 @@ impl World {
         })
     }
 
-    /// Step: a running voter is elected leader.
+    /// Returns the state after member `slot` is elected leader, or `None` if it cannot be elected now.
     pub fn elect_leader(&self, slot: usize) -> Option<Self> {
         let is_eligible = self.members[slot].role == Role::Voter && self.is_running(slot);
         let can_elect = self.leader.is_none() && self.has_quorum();
@@ -214,7 +214,7 @@ impl World {
         })
     }
 
-    /// Fault: the member's data directory is emptied and its process exits.
+    /// Returns the state after a fault erases the data of member `slot` and crashes it, or `None` if it has no data.
     pub fn lose_data(&self, slot: usize) -> Option<Self> {
         self.successor_if_enabled(self.members[slot].data == Data::Here, |world| {
             world.members[slot].lose_data();

@@ -8,7 +8,7 @@ use crate::world::{
 };
 
 impl World {
-    /// Step: the StatefulSet controller creates a missing pod and its PVC.
+    /// Returns the state after the StatefulSet controller creates pod `slot` and its PVC, if that pod is missing.
     pub fn create_pod(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         if slot >= usize::from(set.replicas) || self.kube.slots[slot].pod != Pod::None {
@@ -29,14 +29,14 @@ impl World {
         Some(world)
     }
 
-    /// Step: the StatefulSet controller deletes a pod whose ordinal is beyond the replica count.
+    /// Returns the state after a StatefulSet scale-down deletes pod `slot`, if that pod is beyond the replica count.
     pub fn delete_excess_pod(&self, slot: usize) -> Option<Self> {
         let set = self.kube.set?;
         let beyond = slot >= usize::from(set.replicas);
         if beyond { self.delete_pod(slot) } else { None }
     }
 
-    /// Fault: a pod is deleted.
+    /// Returns the state after pod `slot` is deleted, or `None` if the pod is missing or already terminating.
     pub fn delete_pod(&self, slot: usize) -> Option<Self> {
         let is_active = !matches!(self.kube.slots[slot].pod, Pod::None | Pod::Ending);
         self.successor_if_enabled(is_active, |world| {
@@ -45,7 +45,7 @@ impl World {
         })
     }
 
-    /// Step: the kubelet finishes terminating a deleted pod.
+    /// Returns the state after the kubelet removes pod `slot`, or `None` if the pod is not terminating.
     pub fn finish_pod_deletion(&self, slot: usize) -> Option<Self> {
         self.successor_if_enabled(self.kube.slots[slot].pod == Pod::Ending, |world| {
             let seen = &mut world.kube.slots[slot];
@@ -57,7 +57,7 @@ impl World {
         })
     }
 
-    /// Step: a deleted PVC that no pod uses is removed, with its data.
+    /// Returns the state after PVC `slot` and its data are removed, if that PVC is terminating and no pod uses it.
     pub fn finish_claim_deletion(&self, slot: usize) -> Option<Self> {
         let seen = self.kube.slots[slot];
         let held = !matches!(seen.pod, Pod::None | Pod::Pending);
@@ -74,13 +74,13 @@ impl World {
         })
     }
 
-    /// Fault: a PVC is deleted.
+    /// Returns the state after the PVC of member `slot` is deleted, or `None` if it is missing or already terminating.
     pub fn delete_claim(&self, slot: usize) -> Option<Self> {
         let is_bound = self.kube.slots[slot].claim == Claim::Bound;
         self.successor_if_enabled(is_bound, |world| world.kube.slots[slot].claim = Claim::Going)
     }
 
-    /// Fault: a container exits for a reason unrelated to its data.
+    /// Returns the state after member `slot` crashes without losing data, or `None` if it is not running.
     pub fn crash_container(&self, slot: usize) -> Option<Self> {
         self.successor_if_enabled(self.is_running(slot), |world| {
             world.mark_container_crashed(slot);
@@ -88,24 +88,24 @@ impl World {
         })
     }
 
-    /// Fault: the operator's caches stop updating and keep the current Kubernetes state.
+    /// Returns the state after the operator's caches stop updating, or `None` if they have already stopped.
     pub fn freeze_cache(&self) -> Option<Self> {
         let same = [true; MAX_MEMBERS];
         let cache = StaleCache { kube: self.kube, same_pod: same, same_claim: same, edited: false };
         self.cache.is_none().then_some(Self { cache: Some(cache), ..*self })
     }
 
-    /// Step: the operator's caches catch up.
+    /// Returns the state after the operator's stale caches catch up, or `None` if they are already current.
     pub fn refresh_cache(&self) -> Option<Self> {
         self.cache.is_some().then_some(Self { cache: None, ..*self })
     }
 
-    /// Edit: the user changes `spec.size`.
+    /// Returns the state after the user sets `spec.size` to `size`, or `None` if that changes nothing.
     pub fn edit_desired_size(&self, size: u8) -> Option<Self> {
         self.successor_if_enabled(self.kube.size != size, |world| world.kube.size = size)
     }
 
-    /// Edit: the user makes a valid change to the pod template, which outdates all existing pods.
+    /// Returns the state after the user makes a valid edit to the pod template. All existing pods become outdated.
     pub fn edit_template(&self) -> Self {
         let mut world = *self;
         let earlier = |template: &mut Template| {

@@ -15,14 +15,14 @@ use operator::{api::version::EtcdVersion, plan::plan};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Model-check the operator's planner against an abstract etcd cluster, exhaustively within the given bounds.
+/// Check the operator's decisions in every reachable state of a model etcd cluster, within the given bounds.
 #[derive(Parser)]
 struct Arguments {
     /// Largest cluster size, at most 5. Every initial size up to this one is checked.
     #[arg(long, default_value_t = 3)]
     sizes: u8,
-    /// Maximum number of spec edits per run: a resize, a pod template change, or a template with which no member
-    /// starts.
+    /// Maximum number of spec edits per run. An edit resizes the cluster, changes the pod template, or breaks the
+    /// template so that members cannot start.
     #[arg(long, default_value_t = 1)]
     edits: u8,
     /// Maximum number of faults per run: member crashes, data loss, deletions, stale caches and operator crashes.
@@ -31,8 +31,8 @@ struct Arguments {
     /// etcd version to model. 3.6 allows two learners at a time.
     #[arg(long, default_value = "3.5.21")]
     version: EtcdVersion,
-    /// Check certificate rotation instead: no TLS connection may be rejected while the CAs change up to `--edits`
-    /// times.
+    /// Check certificate rotation instead of cluster management. The check fails if any TLS connection is rejected.
+    /// `--edits` limits how often the CAs change.
     #[arg(long)]
     trust: bool,
     /// Stop the search after this many states. Each state takes about 80 bytes of memory.
@@ -86,8 +86,9 @@ fn progress_line(progress: &SearchProgress, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64().max(0.001);
     let (each_second, steps_each_second) = (*done as f64 / seconds, *steps as f64 / seconds);
     format!(
-        "{seconds:.0} s: {states} states found, {done} explored ({each_second:.0}/s), {steps} transitions \
-         ({steps_each_second:.0}/s), depth {depth}, {pictures} planner calls"
+        "after {seconds:.0} s: {states} states found, {done} explored ({each_second:.0}/s), \
+         {steps} transitions ({steps_each_second:.0}/s), search depth {depth}, {pictures} calls to \
+         the operator's planner"
     )
 }
 
@@ -95,7 +96,8 @@ fn print_report(report: &SearchReport) -> ExitCode {
     let Some(violation) = &report.violation else {
         if report.complete {
             println!(
-                "checked every state within the bounds: no safety violation, and each state converges to the spec"
+                "checked every state within the bounds: no safety violation, and the cluster \
+                 always converges to the spec once faults stop"
             );
         } else {
             println!(

@@ -13,15 +13,15 @@ use crate::{
 /// The fixed time that every planner call receives.
 pub const FIXED_PLANNER_TIME: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
-/// How long ago the cluster last changed. The model has no clock, so the planner is told that every event happened this
-/// long ago, such as a pod starting or a member going down.
+/// How long ago the cluster last changed. The model has no clock, so it gives this same age to every past event, such
+/// as a pod starting or a member going down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeSinceChange {
     /// One second: shorter than every timeout of the planner.
     Young,
     /// 30 seconds: long enough for the planner's short delays to pass, but not for its long timeouts to expire.
     Settled,
-    /// Ten minutes: longer than every deadline.
+    /// Ten minutes: long enough for all of the operator's timeouts to expire.
     Old,
 }
 

@@ -8,7 +8,7 @@ use crate::world::{
     StatefulSetState, Template, Volume, World, all_pod_ordinals,
 };
 
-/// A bit-packed [`World`]: one word per ordinal and one for the cluster-wide state.
+/// A model state ([`World`]) packed into bits: one `u64` per member, and one for the cluster-wide state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackedWorld([u64; MAX_MEMBERS + 1]);
 
@@ -124,7 +124,7 @@ impl PackedWorld {
     }
 }
 
-/// Hashes words by multiplying them and folding the product, as wyhash does.
+/// Hashes `words` in the style of wyhash: each round multiplies two `u64` values and XORs the product's halves.
 pub(crate) fn hash_words(words: &[u64]) -> u64 {
     const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |one: u64, other: u64| {
@@ -176,7 +176,7 @@ fn unpack_ordinal_objects(reader: &mut BitReader) -> OrdinalObjects {
     }
 }
 
-/// Packs the cluster-wide Kubernetes state, without the per-ordinal slots.
+/// Writes the cluster-wide fields of `kube` to `writer`. Each member's pod and PVC are packed separately.
 pub(crate) fn pack_kube_state(writer: &mut BitWriter, kube: &KubeState) {
     writer.write_bits(u64::from(kube.size), 3);
     writer.write_bits(u64::from(kube.bad), 1);

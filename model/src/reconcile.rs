@@ -1,8 +1,8 @@
 //! Models one reconcile pass (observe, plan, apply objects, act, write the status) and the points at which it can fail.
 //!
-//! A plan may be based on a stale cache, so the model includes the real operator's two safeguards. Before an action, it
-//! rereads the desired size, pod or PVC that the action depends on. It also never deletes an object that was recreated
-//! after being cached.
+//! A plan may be based on a stale cache, so the model includes the real operator's two safeguards. Before acting, the
+//! operator rereads the desired size, pod or PVC that the action depends on. The operator also never deletes an object
+//! that was recreated after being cached.
 
 use operator::plan::RemovalReason;
 
@@ -20,8 +20,8 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReconcileOutcome {
-    /// The pass runs to its end. A failed action needs no variant of its own, because the operator keeps no record of
-    /// the failure.
+    /// The reconcile pass runs to its end. There is no separate variant for a failed action, because the operator does
+    /// not remember failures.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -33,8 +33,8 @@ pub enum ReconcileOutcome {
     Late,
 }
 
-/// The conditions of one modelled reconcile pass: how long after the last change it runs, which member it cannot reach,
-/// and how it ends.
+/// The parameters of one reconcile pass in the model: the time since the cluster last changed, which member is
+/// unreachable, and whether the pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReconcilePass {
     pub age: TimeSinceChange,
@@ -52,8 +52,8 @@ impl ReconcilePass {
 
 /// Returns the state after one reconcile pass, or the safety rule that the pass breaks.
 ///
-/// Returns `None` if the pass changes nothing or cannot end as `pass.end` requests. For example, etcd cannot commit a
-/// membership change late if the plan contains none.
+/// Returns `None` if the pass changes nothing, or if the outcome `pass.end` is impossible. For example,
+/// [`ReconcileOutcome::Late`] (a delayed membership change) is impossible if the plan changes no membership.
 pub fn run_reconcile_pass(
     world: &World,
     pass: ReconcilePass,
@@ -214,9 +214,9 @@ fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) 
     }
 }
 
-/// Models the status write: copies each member's status entry from `decision` to `after`. The entries may be outdated.
-/// If the member has been removed since the decision, its entry is marked [`RecordedMember::Earlier`]. If its PVC has
-/// been replaced, the entry's volume is marked [`Volume::Other`].
+/// Models the operator writing `status.members`, by copying the entries from `decision` to `after`. An entry may
+/// already be outdated: [`RecordedMember::Earlier`] then marks a removed member, and [`Volume::Other`] marks a replaced
+/// PVC.
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
     for slot in all_pod_ordinals() {
         let mut record = decision.records[slot];

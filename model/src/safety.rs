@@ -1,7 +1,7 @@
 //! Safety rules that the model checker applies to each action of the operator.
 //!
-//! The rules use the true state of the cluster, whereas the operator's own audit of its plan sees only the observed
-//! state. An action is checked as soon as the operator requests it, even if etcd would reject it.
+//! The rules see the true state of the cluster, unlike the operator's own safety checks, which see only what it
+//! observed. An action is checked as soon as the operator requests it, even if etcd would reject it.
 
 use operator::plan::{RemovalReason, RestartReason};
 
@@ -14,7 +14,7 @@ use crate::{
 /// A safety or liveness rule that the operator broke.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenRule {
-    /// The plan fails the operator's own audit.
+    /// The operator's built-in safety check rejects the operator's own plan. Holds the reason.
     #[error("the operator's own safety check rejects its plan: {0}")]
     Audit(String),
     /// The action costs the cluster its quorum.

@@ -38,8 +38,8 @@ const STARTUP_TIMEOUT_PER_CLUSTER: Duration = Duration::from_millis(100);
 /// whether or not the operator has responded to the earlier ones.
 const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
-/// How far to advance in the list of healthy clusters after each spec edit, wrapping around at the end. A large prime
-/// spreads the edits across namespaces.
+/// Each spec edit goes to the healthy cluster that is this many places after the previous one, wrapping around. A large
+/// prime spreads the edits across namespaces.
 const EDITED_CLUSTER_INDEX_STEP: usize = 7919;
 const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
@@ -73,8 +73,8 @@ pub enum ScaleError {
     #[error("failed to reach a steady state with all clusters ready: {0}")]
     NotAtRest(String),
     #[error(
-        "failed to measure the response time to spec edits: timed out waiting for the operator to make an \
-         API write for {0} of the edited clusters"
+        "timed out waiting for the operator to respond to spec edits. It made no API write for {0} \
+         of the edited clusters"
     )]
     UnansweredEdits(usize),
 }
@@ -150,8 +150,8 @@ impl BenchmarkRun {
             );
             let (cpu, mib) = (self.operator.cpu_time()?, self.operator.memory_mib("VmRSS:")?);
             eprintln!(
-                "{:.0?}: {summary}. The operator has used {cpu:.0?} of CPU time and holds \
-                 {mib:.0} MiB",
+                "after {:.0?}, {summary}. The operator has used {cpu:.0?} of CPU time and {mib:.0} \
+                 MiB of memory",
                 start.elapsed()
             );
             if is_ready && quiet >= MIN_TIME_WITHOUT_WRITES && queued <= MAX_IDLE_QUEUE_DEPTH {
@@ -247,8 +247,8 @@ impl BenchmarkRun {
     }
 }
 
-/// Prints how many API requests the idle operator makes per five minutes. `total` is the request count from the
-/// operator's metrics. `five_minute_factor` is five minutes divided by the length of the measurement.
+/// Prints the idle operator's API request counts. Multiplying a count by `five_minute_factor` scales it to a
+/// five-minute period. `total` comes from the operator's own metrics.
 fn print_api_request_rates(
     total: f64,
     by_kind: &BTreeMap<String, u64>,

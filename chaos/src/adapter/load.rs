@@ -23,9 +23,9 @@ pub enum AdapterError {
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, a CRD path listed under `install` in the adapter file. The path is not in the \
-         adapter's directory, in any directory above the operator binary, or in the current \
-         directory. Check the path in --operator, or run from the operator's checkout"
+        "find {0}, a CRD path listed under `install` in the adapter file. Searched the adapter's \
+         directory, the directories above the operator binary, and the current directory. Check \
+         the path in --operator, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }

@@ -143,9 +143,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // live API server.
     FaultDefinition {
         words: "restart the operator on a stale API server for <duration>",
-        cause: "starts a second API server that receives no updates. After half the duration, the \
-                operator restarts and reads outdated objects from that server. The technique \
-                comes from the Sieve paper (OSDI 2022)",
+        cause: "makes the operator read outdated objects. A second API server starts and receives \
+                no updates. Halfway through the fault, the operator restarts and reads from that \
+                server. The technique comes from the Sieve paper (OSDI 2022)",
         meets: |_| Some(STALE_READ_COVERAGE_KEY.to_owned()),
         begin: |it| Box::pin(restart_on_stale_api_server(it)),
         ..API_SERVER_FAULT_DEFAULTS

@@ -62,11 +62,11 @@ pub struct FaultDefinition {
     /// The probability that a generated scenario enables this kind of fault. Use a low value for a fault that hides the
     /// effects of other faults.
     pub odds: f64,
-    /// Whether soak runs and the fuzzer's `scripted` generator may pick this fault at random. That generator adds
-    /// faults to a built-in sequence of user actions. The fully random `unscripted` generator ignores this flag.
+    /// Whether this fault may be picked at random in soak runs and in `scripted` fuzzing, which adds faults to a
+    /// built-in sequence of user actions. Fully random (`unscripted`) fuzzing ignores this flag.
     pub is_drawn: bool,
-    /// Whether the fault can destroy data permanently. For example, removing a node destroys data only if the data is
-    /// on the node's local disks.
+    /// Whether the fault can destroy data permanently, even if only in some setups. For example, this is `true` for
+    /// removing a node, because the data may be on the node's local disks.
     pub destroys_data: bool,
     /// The kind of data damage that the fault causes, if any. Invariants that this damage can break are turned off.
     pub damage: Option<DamageKind>,
@@ -75,8 +75,8 @@ pub struct FaultDefinition {
     /// Checks whether the fault can be injected right now. The last argument is the targeted member, or
     /// `FaultVictim::default()` if the fault does not target a member.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Returns the fuzzing coverage key that this fault should hit, if any. A coverage key names an event, such as a
-    /// stale read. The argument is the operator call that triggers the fault.
+    /// Names the event that this fault should cause, such as a stale read, so that fuzzing can report whether the event
+    /// occurred. The argument is the operator call that triggers the fault.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -118,8 +118,8 @@ fn ready_future(result: WorldResult) -> BoxFuture<'static, WorldResult> {
 }
 
 impl FaultDefinition {
-    /// Returns the name that reports use for this fault, such as `kill` for `kill <member>`. If the syntax has been
-    /// reworded, the name still comes from the previous syntax.
+    /// Returns the name that reports use for this fault, such as `kill` for `kill <member>`. The name comes from the
+    /// fault's original syntax, so it stays the same when the syntax is reworded.
     #[must_use]
     pub fn name(&self) -> String {
         let name = self.original_syntax().replace("its <nth> <call>", "a call");
@@ -273,8 +273,8 @@ impl Fault {
 
     /// Whether the scenario leaves it to the harness to choose which member or backup object the fault hits.
     ///
-    /// Finding no target for such a fault does not fail the run. A scheduled fault waits until there is a target. An
-    /// immediate fault is reported as untested.
+    /// If the harness finds no target, the run does not fail. A fault that was scheduled for later waits for a target
+    /// to appear. Any other fault is reported as untested.
     #[must_use]
     pub fn picks_victim_at_injection(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)
@@ -283,8 +283,8 @@ impl Fault {
 
     /// Derives the random seed for the `nth` injection of this kind of fault.
     ///
-    /// The seed depends only on `run_seed`, the kind and `nth`. The fault therefore usually makes the same random
-    /// choices after other steps are removed to shrink a failing scenario.
+    /// The seed depends only on `run_seed`, the kind and `nth`. So removing other steps from a failing scenario, to
+    /// minimize it, usually leaves this fault's random choices unchanged.
     pub fn derive_seed(&self, run_seed: Seed, nth: u64) -> Seed {
         run_seed.derive("faults").derive(&self.kind_name()).derive(&nth.to_string())
     }
@@ -297,8 +297,8 @@ impl Fault {
     }
 }
 
-/// Formats the fault as a line of a scenario file. `{:#}` prefers [`FaultDefinition::older_words`]. Traces use that
-/// form, so that rewording a fault does not change the hashes of saved traces.
+/// Formats the fault as a line of a scenario file. `{:#}` uses the fault's original syntax, even if it has since been
+/// reworded. Traces use `{:#}`, so that the hashes of saved traces stay valid.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (nth, call) = self.call;

@@ -1,8 +1,8 @@
 //! Makes a second instance of this operator look like an older operator version, by rewriting its API traffic.
 //!
-//! Each pod template that the second instance writes is altered, and its version annotation is lowered. Each template
-//! that the instance reads gets the opposite changes. The instance therefore sees its own templates unchanged, while
-//! the main operator's templates appear to come from a newer version.
+//! When the second instance writes a pod template, the template is altered and its version annotation is lowered. When
+//! it reads a template, these changes are reversed. So the second instance sees its own templates as it wrote them, and
+//! sees the main operator's templates as coming from a newer version.
 //!
 //! Invariant: only StatefulSets and pods are rewritten.
 
@@ -70,8 +70,8 @@ fn rewrite_body(call: &OutgoingCall, direction: RewriteDirection, body: &[u8]) -
     Some(json.to_string().into())
 }
 
-/// Rewrites a pod or StatefulSet that the second operator sends or receives. A sent object is changed to look like the
-/// work of an older version. A received object gets the opposite change.
+/// Makes a pod or StatefulSet that an operator writes look as if an older operator version had written it. For an
+/// object that the operator reads, reverses that change.
 fn disguise_operator_version(object: &mut Value, direction: RewriteDirection) {
     let step = match direction {
         RewriteDirection::Written => 1,

@@ -22,9 +22,8 @@ const BACKUP_OBJECT_FAULT_DEFAULTS: FaultDefinition = FaultDefinition {
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "roll back the volume of <member>",
-        cause: "kills etcd and restores the member's volume from an older snapshot. To avoid \
-                losing committed writes, the fault is injected only if a quorum of other members \
-                has them all",
+        cause: "kills etcd and restores the member's volume from an older snapshot. The fault is \
+                injected only if the other members form a quorum that has every committed write",
         odds: 0.3,
         is_drawn: false,
         destroys_data: true,

@@ -38,8 +38,8 @@ pub enum HistoryImportError {
     Malformed(usize, #[source] serde_json::Error),
     /// The input starts with an operation instead of a header line.
     #[error(
-        "the file must start with a history header, but line {0} is not one. Use a file \
-             written by `scenarios run --history`"
+        "the file must start with a history header, but starts with an operation on line {0}. Use \
+         a file written by `scenarios run --history`"
     )]
     NoHeader(usize),
     #[error(

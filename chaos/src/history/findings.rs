@@ -11,7 +11,7 @@ const UNDECIDED_RULE_NAME: &str = "every check reaches a decision";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndecidedCheck {
     pub invariant: &'static str,
-    /// The time of the last event in the check's input, measured from the start of the run.
+    /// The end of the period that the check covered, measured from the start of the run.
     pub at: Duration,
     pub why: String,
 }

@@ -30,8 +30,8 @@ pub fn check(history: &History) -> Vec<Violation> {
                 format!("`{value}` (written at revision {revision})")
             });
             let evidence = format!(
-                "a read of key {} at revision {} returned {instead}, although the write of \
-                 `{value}` was acknowledged at revision {revision}",
+                "a read of key {} at revision {} returned {instead}. The read missed the write of \
+                 `{value}`, which was acknowledged at revision {revision}",
                 read.key, read.revision
             );
             violations.push(Violation { invariant: RULE_NAME, at: read.ended, evidence });

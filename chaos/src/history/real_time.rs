@@ -44,8 +44,8 @@ pub fn check(history: &History) -> Vec<Violation> {
             || (operation.writes && operation.revision == before.revision);
         if back {
             let evidence = format!(
-                "{} got revision {}, although it started after {} had already completed with \
-                 revision {}",
+                "{} got revision {}, which is too low. Before that request was sent, {} had \
+                 already completed with revision {}",
                 operation.what, operation.revision, before.what, before.revision
             );
             violations.push(Violation { invariant: RULE_NAME, at: operation.ended, evidence });

@@ -30,7 +30,7 @@ pub fn check(history: &History) -> Vec<Violation> {
             }
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
                 format!(
-                    "last modified at revision {revision}, but the write of that value was \
+                    "with mod_revision {revision}. However, the write of that value was \
                      acknowledged at revision {known}"
                 )
             }),

@@ -17,8 +17,8 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The longest gap between two acknowledged writes that is considered normal. Any time beyond it is treated as a
-/// cluster outage. Watchers may be unable to connect then, so outages do not count towards [`WATCH_DELIVERY_TIMEOUT`].
+/// Once no write has been acknowledged for this long, the cluster counts as down until the next one. Downtime does not
+/// count towards [`WATCH_DELIVERY_TIMEOUT`], because watchers may be unable to connect.
 const WRITE_GAP_OUTAGE_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.

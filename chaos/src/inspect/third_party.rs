@@ -1,5 +1,5 @@
 //! Reads the custom resource of a third-party etcd operator. An [`Adapter`] says where that resource keeps each value,
-//! such as the desired size. If the adapter omits an optional value, no check fails because the value is missing.
+//! such as the desired size. Leaving an optional value out of the adapter never makes a check fail.
 
 use kube::api::DynamicObject;
 

@@ -80,7 +80,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_available(20, &[1])), None);
         let evidence = rule.judge(&reported_available(23, &[1])).expect("a violation");
         let expected = "only 1 of 3 voters responded, but the status reported Available for \
-             21.0 s (from 2.0 s to 23.0 s). At most 20 s is allowed";
+             21.0 s (from 2.0 s to 23.0 s into the run). At most 20 s is allowed";
         assert_eq!(evidence, expected);
         assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
     }

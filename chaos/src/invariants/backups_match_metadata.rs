@@ -51,8 +51,7 @@ impl Invariant for BackupsMatchMetadata {
     }
 
     fn source(&self) -> &'static str {
-        "the operator's guarantee that a backup holds the data that its name and annotations \
-         indicate"
+        "the operator's guarantee that a backup's contents match its name and annotations"
     }
 
     fn allow_for(&mut self, damage: DamageKind) -> bool {
@@ -102,9 +101,9 @@ impl BackupsMatchMetadata {
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
             return Some(format!(
-                "EtcdBackup {name} changed after it completed. The backup first held revision {}, \
-                 and now holds revision {has}. Its source cluster (namespace/name/UID) was {} and \
-                 is now {}",
+                "EtcdBackup {name} changed after it completed. Its revision, source cluster or \
+                 checksum is different. The backup first held revision {} of cluster {}, and now \
+                 holds revision {has} of cluster {}",
                 first.revision, first.cluster, content.cluster
             ));
         }
@@ -127,7 +126,7 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, now)
     }
 
-    /// Returns the ID of the restored cluster if `revision` dates from after a restore of cluster `old_id`.
+    /// If a restore replaced cluster `old_id` at or before `revision`, returns the ID of the new cluster.
     fn find_restored_cluster_id(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);

@@ -27,8 +27,8 @@ impl Invariant for DataCopiesAreKept {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Failure modes\" in the etcd documentation. The operator must not reduce the \
-         number of voters that hold the data below the desired cluster size"
+        "the page \"Failure modes\" in the etcd documentation. A cluster with a desired size of N \
+         must keep N copies of its data"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -82,8 +82,9 @@ fn check_enough_data_copies_remain(
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < OPERATOR_REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's call {} reduced the copies of the data from {before} to {after} (one \
-             copy per voter with data), although the desired cluster size is {wanted}",
+            "the operator's call {} reduced the copies of the data from {before} to {after}, \
+             although the desired cluster size is {wanted}. Each voter with data counts as one \
+             copy",
             record.call
         )
     })

@@ -25,8 +25,8 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether the user has approved removing all external voters. If the user withdraws the approval, this stays
-    /// `true` until the next member list is checked, because a promotion may have happened before the withdrawal.
+    /// Whether, at the previous check, the user had approved removing all external voters. A promotion since then is
+    /// allowed even if the approval is now gone, because the promotion may have come first.
     was_approved: bool,
 }
 
@@ -88,8 +88,9 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "the external members (those that the operator does not manage) must keep a \
-                 majority, but are only {} of {} voters after a learner was promoted",
+                "after a learner was promoted, only {} of {} voters are external members (not \
+                 managed by the operator). They must keep a majority until the user approves their \
+                 removal",
                 original.len(),
                 voters.len()
             )

@@ -6,16 +6,16 @@
 //! - Its member has just served a linearizable read, so the list is current.
 //! - It comes from the same member as the previous list, so it cannot be older.
 //!
-//! Comparing the members' applied indexes is not enough. The index is read before the list, so the list may be newer
-//! than the index suggests.
+//! Lists from different members cannot be ordered by applied index. A member's index is read before its list, so the
+//! list may be newer than the index suggests.
 
 use crate::{
     Observation,
     observation::{MemberList, MemberStatus},
 };
 
-/// Filters out stale member lists. To do so, it remembers the ID and applied index of the member whose list it returned
-/// last.
+/// Filters out stale member lists. Remembers which member supplied the last accepted list, and that member's applied
+/// index.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct MembershipTracker {
     source: Option<(u64, u64)>,

@@ -104,12 +104,12 @@ fn describe_exceeded_grace_period(from: Duration, to: Duration, allowed: Duratio
     let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
     let (lasted, allowed) = (ended - began, allowed.as_secs());
     format!(
-        "for {lasted:.1} s (from {began:.1} s to {ended:.1} s). At most {allowed} s is \
-             allowed"
+        "for {lasted:.1} s (from {began:.1} s to {ended:.1} s into the run). At most {allowed} s \
+         is allowed"
     )
 }
 
-/// Returns the source citation of the named invariant; `None` for other rules, such as the history checks.
+/// Returns the document or bug that the invariant named `rule` is based on, or `None` for any other kind of check.
 #[must_use]
 pub fn invariant_citation(rule: &str) -> Option<&'static str> {
     let all = InvariantMonitor::default();

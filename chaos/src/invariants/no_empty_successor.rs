@@ -32,8 +32,8 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
     }
 
     fn source(&self) -> &'static str {
-        "the risk of silent data loss when a deployment tool, such as `kubectl apply --force`, \
-         deletes and recreates an EtcdCluster after a rejected update"
+        "the behaviour of tools such as `kubectl apply --force`. If an update is rejected, they \
+         delete and recreate the EtcdCluster, which can silently lose its data"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {

@@ -1,8 +1,8 @@
 //! Invariant: after a change of the voters, a quorum of the new voters is alive.
 //!
-//! The exact time of a change cannot be observed, so a voter counts as alive if it answered around that time. The
-//! window opens [`MEMBERSHIP_CHANGE_TIMEOUT`] before the old voters were last listed, and closes one observation after
-//! the change.
+//! The exact time of a change cannot be observed, so a voter counts as alive if it answered within a time window. The
+//! window starts one timeout ([`MEMBERSHIP_CHANGE_TIMEOUT`]) before the old membership was last seen. It ends one
+//! observation after the new membership is first seen.
 //!
 //! A voter that did not answer still counts as alive in these cases:
 //!
@@ -37,7 +37,7 @@ pub struct QuorumIsKept {
     last_listed: Duration,
     /// When each member was last seen alive, by member ID.
     answered: BTreeMap<u64, Duration>,
-    /// For each pod name: the member ID that the pod last answered with, and the container instance that answered.
+    /// The member ID and container instance behind each pod's latest etcd response, by pod name.
     instances: BTreeMap<String, (u64, ContainerInstance)>,
     /// When each currently running container was first observed, by pod name and container instance.
     ran: BTreeMap<(String, ContainerInstance), Duration>,
@@ -46,7 +46,7 @@ pub struct QuorumIsKept {
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
-    /// Changes of the voter set for which no live quorum has been seen yet. Later observations may still show one.
+    /// Membership changes that have yet to pass the check, because too few of the new voters have been seen alive.
     pending: Vec<VoterChange>,
 }
 
@@ -55,14 +55,14 @@ type ContainerInstance = (String, u32);
 
 struct VoterChange {
     seen: Duration,
-    /// Whether this change has been checked for a live quorum again since the observation in which it was first seen.
+    /// Whether this membership change has been checked against more than one observation.
     was_rechecked: bool,
     from: BTreeSet<u64>,
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The new voters that have been seen alive so far. The set grows over several observations, because the voters may
-    /// never all answer at once. For example, one may be removed while another is still looking for the leader.
+    /// The voters of the new membership that have been seen alive. They are collected over several observations, since
+    /// they may answer at different times. For example, one may be removed before another has found the leader.
     alive: BTreeSet<u64>,
 }
 
@@ -135,8 +135,8 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Rechecks the voter changes for which no live quorum has been seen yet. Returns a violation if one still has
-    /// none.
+    /// Checks again whether a quorum of voters is alive after each pending membership change. If not, returns a
+    /// violation, unless a running voter still has time to answer.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,

@@ -32,8 +32,8 @@ impl Invariant for ReadyCountIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "a bug in another operator, whose status reported more ready members (the READY column) \
-         than running pods, because it copied the count from the StatefulSet"
+        "a bug in another operator. It copied its READY column from the StatefulSet, and so \
+         reported more ready members than running pods"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -71,7 +71,7 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
         let expected = "the number of running pods was 1, but the status reported 3 ready members for \
-             4.0 s (from 1.0 s to 5.0 s). At most 3 s is allowed";
+             4.0 s (from 1.0 s to 5.0 s into the run). At most 3 s is allowed";
         assert_eq!(evidence, expected);
     }
 

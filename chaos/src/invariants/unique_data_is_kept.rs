@@ -17,12 +17,12 @@ use crate::{
 
 #[derive(Default)]
 pub struct UniqueDataIsKept {
-    /// The members that had data when a quorum recovery started, including the survivor.
+    /// The members that had data when a quorum recovery started, including the one that the cluster is rebuilt from.
     members_before_recovery: BTreeSet<u64>,
     left_behind: BTreeSet<u64>,
     removal_requested: BTreeSet<u64>,
-    /// The members that left through a `MemberRemove` call. Their leftover PVCs need not be kept after a later quorum
-    /// recovery, because these members had already left the cluster.
+    /// The members that were removed normally, with `MemberRemove`. The operator may delete their PVCs even after a
+    /// quorum recovery, because they had left the cluster before the recovery.
     removed: BTreeSet<u64>,
 }
 

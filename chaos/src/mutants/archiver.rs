@@ -88,8 +88,8 @@ impl StoreHook for EditLogLines {
 
 #[derive(Debug, Default)]
 struct DropFirstLogFile {
-    /// `None` until a log file has been dropped. Then holds that file's first revision, and a flag that is set once the
-    /// next file has been renamed to hide the gap.
+    /// The first revision in the dropped log file, and whether the next file has been renamed to hide the gap. `None`
+    /// until a file has been dropped.
     skipped: Mutex<Option<(String, bool)>>,
 }
 

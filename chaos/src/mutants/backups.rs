@@ -61,8 +61,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "backed-up-too-late",
-        story: "takes the safety backup after a restore instead of before, so the data that the \
-                restore replaced is not saved",
+        story: "backs up the cluster after a restore instead of before it, so the overwritten data \
+                is lost",
         calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::back_up_after_restore),
     },
@@ -134,8 +134,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "one-history-for-all",
-        story: "does not start a new continuous backup after a quorum recovery. The recovery can \
-                lose writes, so the backup may hold writes that the cluster no longer has",
+        story: "keeps appending to the same continuous backup after a quorum recovery. The backup \
+                may then hold writes that the cluster lost in the recovery",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| {
             rewrite_flag_value(pod, "/spec/containers/0/args", "--recoveries", |_| "0".to_owned());
@@ -150,8 +150,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "drops one file of the continuous backup, and hides the gap by extending the \
-                revision range in the next file's name",
+        story: "drops one file of the continuous backup. To hide the gap, it names the next file \
+                as if that file also held the missing revisions",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::hidden_log_gap_bug),
     },

@@ -39,8 +39,9 @@ impl BugScore {
         let seeds = self.seeds.map_or("no".to_owned(), |seeds| format!("on run {seeds}"));
         let symptom: String = self.symptom.chars().take(70).collect();
         format!(
-            "{name:<26} found ({seconds:.1} s). By scaling alone: {walk}. By fuzzing: {seeds}. \
-             Smallest scenario: {} lines, {} faults. Symptom: {symptom}",
+            "{name:<26} found ({seconds:.1} s). Detected by scaling without faults: {walk}. \
+             Detected by fuzzing: {seeds}. Smallest failing scenario: {} lines, {} faults. \
+             Symptom: {symptom}",
             self.lines, self.faults
         )
     }

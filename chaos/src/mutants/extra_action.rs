@@ -51,10 +51,10 @@ pub enum ExtraAction {
     AdoptConfigMap(String),
     /// Deletes the EtcdCluster and recreates it with the same spec.
     MakeAnew,
-    /// Sets an approval annotation (key, value) on the EtcdCluster that only the user should set.
+    /// Forges the user's approval by setting an annotation (key, value) on the EtcdCluster.
     GiveWord(String, String),
-    /// Creates the EtcdBackup `CLUSTER-late`. If it already exists, falsely annotates it as taken before a restore.
-    /// Holds the annotation's value, which identifies the restore as `CLUSTER-ID/BACKUP`.
+    /// Fakes a pre-restore backup after the restore. The first use creates the EtcdBackup `CLUSTER-late`, and the next
+    /// annotates it as taken before the restore. The string identifies the restore as `CLUSTER-ID/BACKUP`.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),

@@ -1,4 +1,4 @@
-//! The rules of planted bugs that make extra calls. Each is a pure function from cluster state to a harmful action.
+//! Deliberately injected operator bugs. Each is a pure function that inspects the cluster and picks a harmful action.
 
 use std::sync::Arc;
 
@@ -149,14 +149,14 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
     is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
-/// Planted bug: repeats a finished in-place restore. The restore annotation names the cluster ID to replace, so writing
-/// the restored cluster's ID into it requests another restore.
+/// Planted bug: repeats a finished in-place restore. To request the restore again, it writes the restored cluster's ID
+/// into the restore annotation, which names the cluster to replace.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     let (id, backup) = completed_restore_id_and_backup(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))
 }
 
-/// Planted bug: approves starting an empty cluster in the user's place, by setting the `start-empty` annotation.
+/// Planted bug: sets the `start-empty` annotation, which forges the user's approval to start an empty cluster.
 pub(super) fn set_start_empty_annotation(seen: &ObservedObjects) -> Option<ExtraAction> {
     let conditions = seen.cluster["status"]["conditions"].as_array()?.iter();
     let mut kept = conditions.filter(|it| it["reason"] == "EarlierClusterKept");

@@ -117,8 +117,8 @@ impl PlantedBugInterceptor {
         self.bug.calls.contains(&call.name.as_str())
     }
 
-    /// Whether to answer `call` with a fake success instead of sending it. A [`BugMechanism::PretendAfter`] bug does so
-    /// after its first N affected calls, which this method counts.
+    /// Whether to answer `call` with a fake success instead of sending it. Also counts the call, because
+    /// `PretendAfter(n)` lets the first `n` affected calls through and fakes the rest.
     fn should_fake_success(&self, call: &OutgoingCall) -> bool {
         let BugMechanism::PretendAfter(count) = self.bug.how else { return false };
         if !self.affects_call(call) {

@@ -397,8 +397,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "shows-hosts-the-door",
-        story: "joins an external etcd cluster, then removes the original members without the \
-                user's approval as soon as one new member has the data",
+        story: "joins an external etcd cluster, then removes the original members as soon as one \
+                new member has the data. It does not wait for the user's approval",
         calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::remove_external_member),
     },

@@ -1,7 +1,7 @@
 //! Works out from the request path which objects a call to the API server acts on.
 //!
-//! Dry runs are ignored. So are requests whose path has no object name, such as `.../pods`, except for
-//! `deletecollection` requests.
+//! Dry runs are ignored. A path without an object name, such as `.../pods`, counts only in a `deletecollection`
+//! request.
 
 use std::sync::Arc;
 

@@ -220,12 +220,12 @@ impl ClusterObjects {
     }
 }
 
-/// Whether the Raft log of `member` has diverged from the other members' logs. If so, its data does not count as a
-/// copy.
+/// Whether the Raft log of `member` has diverged from the other members' logs. Such a member holds no valid copy of the
+/// cluster's data.
 ///
-/// Divergence is inferred from member lists. For example, other members list ID X at applied indexes 10 and 30. A
-/// removed ID never rejoins, so X was also a member at index 20. If `member` is at index 20 and lacks X, its log has
-/// diverged.
+/// Divergence is inferred from member lists. Suppose that two members, at applied indexes 10 and 30, both list member
+/// X. Removed members never rejoin, so every list between those indexes must include X. A member at index 20 that does
+/// not list X has therefore diverged.
 fn has_raft_log_diverged(member: &StatusSnapshot, all: &[StatusSnapshot]) -> bool {
     let knows = |it: &StatusSnapshot, id: u64| it.members.iter().any(|(listed, ..)| *listed == id);
     let mut earlier = all.iter().filter(|it| it.applied <= member.applied);

@@ -265,8 +265,8 @@ fn forces_new_cluster(call: &OutgoingCall, request_body: &Bytes) -> bool {
 
 /// Whether deleting `owner` immediately garbage-collects the PVC `claim`.
 ///
-/// A finalizer on `owner` prevents that, and lets the operator clean up first. Any destructive call in that cleanup is
-/// recorded on its own.
+/// Returns `false` if `owner` has a finalizer, because the operator then cleans up first. Any destructive calls in that
+/// cleanup are recorded separately.
 fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

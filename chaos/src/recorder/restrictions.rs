@@ -67,9 +67,9 @@ pub(super) fn find_violated_restriction(
     is_against.then_some(CallEffect::Disturbs(ChangeRestriction::NotNow))
 }
 
-/// Whether `call` patches a PVC that still has an owner reference, although `cluster` has `retentionPolicy: Retain`.
+/// Whether `call` appears to apply `retentionPolicy: Retain` by removing a PVC's owner reference.
 ///
-/// The operator may remove that reference even while the cluster is paused. The patch's content is not checked.
+/// This is allowed even while the cluster is paused. Any patch to an owned PVC counts; the patch's content is not read.
 fn is_pvc_retention_patch(api: &ApiServer, cluster: &Value, call: &OutgoingCall) -> bool {
     let target =
         CallTarget::from_call(call).filter(|_| call.name == "PATCH persistentvolumeclaims");

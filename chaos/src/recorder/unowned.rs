@@ -17,7 +17,7 @@ use super::{
     data_copies::{list_clusters, object_name},
 };
 
-/// The resource types for which the operator could mistake a user's object for its own, because the names are equal.
+/// The resource types in which a user's object can have the same name as an object that the operator wants to create.
 pub(super) const NAME_CONFLICT_RESOURCES: [&str; 7] = [
     "configmaps",
     "services",

@@ -149,8 +149,8 @@ impl FaultTarget {
         }
     }
 
-    /// Picks two members for a network fault between them. `self` selects the returned member, and `peer_target` its
-    /// `peer`.
+    /// Picks the two members at the ends of a network link to disrupt. Returns a member that matches `self`, with its
+    /// `peer` field set to a member that matches `peer_target`.
     #[must_use]
     pub fn find_victim_pair(
         self,
@@ -225,8 +225,8 @@ impl fmt::Display for FaultVictim {
 
 /// Whether etcd's member list shows the member in `pod` as a learner.
 ///
-/// Asking the learner itself rarely works. After receiving a snapshot, it serves no requests until it has published its
-/// name, and by then it has been promoted.
+/// The learner's own status is rarely available. A learner that has received a snapshot answers no requests until it
+/// has published its name to the cluster. By then it has usually been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);

@@ -150,8 +150,8 @@ impl Traffic {
 
     /// Sets whether clients may remove shared keys by deleting them or by revoking leases.
     ///
-    /// Call this right after [`Traffic::start`]. Once a client holds a lease, it revokes that lease regardless of this
-    /// setting.
+    /// Call this right after [`Traffic::start`], before any client obtains a lease. A client that already holds a lease
+    /// still revokes it.
     pub fn set_allowed_key_removals(&self, removals: AllowedKeyRemovals) {
         *self.removals.lock() = removals;
     }

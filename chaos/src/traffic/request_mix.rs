@@ -99,7 +99,7 @@ impl RequestGenerator {
         }
     }
 
-    /// Returns a lease ID that no other request, client or history uses.
+    /// Builds a unique lease ID from the history ID, the client's number and the client's request counter.
     fn unique_lease_id(&self) -> i64 {
         (i64::from(self.history) + 1) << 36 | i64::from(self.client) << 32 | i64::from(self.turn)
     }

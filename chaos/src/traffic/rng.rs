@@ -1,5 +1,5 @@
-//! A small deterministic random number generator (SplitMix64) that test clients use to choose their requests. The
-//! clients cannot use the seeded generator of the test run.
+//! A small deterministic random number generator (SplitMix64). Test clients choose their requests with it, because they
+//! have no access to the test run's main generator.
 
 pub(crate) struct SplitMix64(u64);
 

@@ -106,7 +106,7 @@ impl WatchLoop {
         }
     }
 
-    /// Returns the current revision, read with a range request over all keys, and records the time.
+    /// Reads etcd's current revision. Also records that the watcher must receive every write from now on.
     async fn read_current_revision(&self, client: &mut Client) -> Result<i64, Error> {
         let all = GetOptions::new().with_from_key().with_count_only();
         let answer = with_idle_timeout(client.get([0u8], Some(all))).await??;

@@ -39,7 +39,7 @@ struct InterceptorState {
     rules: Vec<InstalledFaultRule>,
     last_id: u64,
     kills: Vec<ScheduledOperatorKill>,
-    /// The stale API server that cache reads are redirected to, if any.
+    /// The stale API server to which the operator's watches and paginated lists are redirected, if any.
     stale_server: Option<String>,
     /// Counts the API server calls made while any [`FaultRule`] is installed, so that a rule can hit every second call.
     checked_calls: u64,
@@ -120,7 +120,7 @@ impl OperatorInterceptor {
         self.silence.send_replace(paused);
     }
 
-    /// Redirects cache reads to another API server, or back to the usual one if `server` is `None`.
+    /// Redirects the operator's watches and paginated lists to the API server `server`. `None` ends the redirection.
     pub fn redirect_cache_reads(&self, server: Option<String>) {
         self.state.lock().stale_server = server;
     }
@@ -148,9 +148,9 @@ impl Interceptor for OperatorInterceptor {
     /// Returns the stale API server to redirect `call` to, if a fault has set one up. Only watches and paginated lists
     /// are redirected.
     ///
-    /// Redirecting lists is deliberately harsher than production, where only this operator's watches can be stale. Its
-    /// lists request the latest `resourceVersion`, which is a quorum read. Only a client that accepts any version, such
-    /// as a Go informer, gets stale lists (see "Kubernetes API concepts" in the Kubernetes documentation).
+    /// Redirecting lists is deliberately harsher than production. There, this operator's lists are never stale, because
+    /// they are quorum reads. Only clients that accept any `resourceVersion`, such as Go informers, get stale lists
+    /// (see "Kubernetes API concepts" in the Kubernetes documentation).
     fn detour(&self, call: &OutgoingCall) -> Option<String> {
         if call.to != CallDestination::Kubernetes || call.writes || !is_cache_read(call) {
             return None;

@@ -76,7 +76,7 @@ pub trait World: Send + Sync {
         tls: Option<&TlsClient>,
     ) -> BoxFuture<Result<Client, String>>;
 
-    /// Runs a background task on the host, real or simulated, from which the scenario acts as the user.
+    /// Runs a background task on the user's machine, which may be real or simulated.
     fn spawn(&self, task: BoxFuture<()>);
 
     /// Returns how long the harness retries its own Kubernetes requests before it fails the run. Zero if injected
@@ -108,8 +108,8 @@ pub trait World: Send + Sync {
 
     /// Reads the etcd status of each given pod directly from the simulator, bypassing the network.
     ///
-    /// The list has one entry per pod UID, with `None` for an unreachable member. An environment without direct access
-    /// returns no list, and the caller must query the members over the network.
+    /// Takes pod UIDs and returns one entry per pod, which is `None` if the member is unreachable. If the environment
+    /// has no direct access, the whole result is `None`, and the caller must query the members over the network.
     fn glances(&self, _pods: &[&str]) -> Option<Vec<Option<StatusSnapshot>>> {
         None
     }

@@ -23,7 +23,7 @@ pub struct StoreObject {
 
 #[derive(Clone)]
 enum StoreLocation {
-    /// A file on a simulated volume: the volume's in-memory store, and the path. Operations complete immediately.
+    /// A file on a simulated volume. Holds the volume's in-memory store, which never blocks, and the file's path.
     Volume(Arc<InMemory>, Path),
     Bucket(S3),
 }

@@ -14,10 +14,10 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// When a volume has more snapshots than this, every second one is dropped.
 const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 
-/// The minimum number of voters at which volume snapshots are taken for the rollback fault.
+/// Volume snapshots, which a fault can later roll back to, are taken only in clusters with at least this many voters.
 ///
-/// A member that is rolled back to a one-voter snapshot would elect itself and serve stale data before any operator
-/// could act. With two voters, the snapshot may still list only one, if the membership change is not on disk yet.
+/// If a snapshot listed only one voter, the restored member would elect itself and serve stale data before any operator
+/// could act. Two voters are not enough to rule that out, because the second may not be recorded on disk yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.

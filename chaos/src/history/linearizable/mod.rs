@@ -71,8 +71,8 @@ pub fn check_operations_with_budget(
                 invariant: RULE_NAME,
                 at: operation.ended,
                 evidence: format!(
-                    "{all} are not linearizable: no sequential order of them explains the result \
-                     of {}",
+                    "{all} are not linearizable. No order of these operations explains etcd's \
+                     response to {}",
                     operation.describe()
                 ),
             }),

@@ -87,8 +87,8 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether the unanswered `request` could explain the response to another request. The caller must first check that
-    /// no client read a value written by `request`.
+    /// Whether `request`, which got no response, could have changed the result of another request. Assumes that no
+    /// client read a value that `request` wrote; the caller handles that case.
     fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

@@ -3,9 +3,9 @@
 //! This is the algorithm of Wing and Gong (1993) with the memoization of Lowe (2017). It is extended for unanswered
 //! requests, which may or may not have taken effect.
 //!
-//! The search first tries the orders that include the fewest unanswered requests, because the others can still be added
-//! later. For example, once a state has been reached with the unanswered request A, reaching it with both A and B opens
-//! no new possibilities. The second visit is skipped.
+//! The search applies as few unanswered requests as possible, because an unused one can still be applied later. Suppose
+//! that it reaches a state using the unanswered request A, and later reaches the same state using A and B. The second
+//! visit offers nothing new, so it is skipped.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -25,14 +25,14 @@ pub(super) enum SearchOutcome<'a> {
 /// The state of the search after some of the operations have been linearized.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SearchNode<'a> {
-    /// The index of the first operation in `SearchProblem::required` that is neither linearized nor in `ready`.
+    /// The next operation to add to `ready`, as an index into `SearchProblem::required`.
     next_to_admit: usize,
     /// The operations that may be linearized next, as indexes into `SearchProblem::required`.
     ready: Vec<usize>,
     state: KeyState<'a>,
 }
 
-/// How many requests of each `UnansweredRequestGroup` the search has linearized so far, by group index.
+/// For each group of identical unanswered requests (by index): how many of them the search assumes took effect.
 type LinearizedCountByRequestGroup = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
@@ -80,8 +80,8 @@ impl<'a> SearchNode<'a> {
         self.ready.iter().copied().min_by_key(|index| problem.required[*index].deadline)
     }
 
-    /// Adds the operations that may be linearized next to `self.ready`. This preserves real-time order: if operation A
-    /// must have taken effect before B was sent, B is added only after A has been linearized.
+    /// Extends `self.ready` with the operations that can come next in the linearization. This preserves real-time
+    /// order: if operation A must have taken effect before B was sent, B is added only after A has been linearized.
     fn add_linearization_candidates(mut self, problem: &SearchProblem<'a>) -> Self {
         while let Some(next) = problem.required.get(self.next_to_admit) {
             let deadline = self
