@@ -61,13 +61,13 @@ struct ServeArgs {
     /// The kubeconfig file to write. It is removed on exit.
     #[arg(long, default_value = "simulator.kubeconfig", value_name = "PATH")]
     kubeconfig: PathBuf,
-    /// A hosts file to keep updated with pod and Service names, for operators that connect to members by name.
+    /// Write pod and Service addresses to this hosts file and keep it updated. For operators that dial etcd by name.
     #[arg(long, value_name = "PATH")]
     hosts: Option<PathBuf>,
     /// The number of Kubernetes nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     nodes: u16,
-    /// Also run a simulated etcd cluster of SIZE members outside Kubernetes, such as 3 or 3@3.5.21. Can be repeated.
+    /// Also run a simulated etcd cluster outside Kubernetes, with SIZE members. Examples: 3, 3@3.5.21. Can be repeated.
     #[arg(long, value_name = "SIZE[@VERSION]")]
     etcd: Vec<StandaloneEtcdSpec>,
     /// The seed for all random choices.

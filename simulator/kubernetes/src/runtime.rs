@@ -119,7 +119,7 @@ pub trait ContainerRuntime: Send {
     /// Fails if no address is free.
     fn create_sandbox(&mut self, sandbox: &Sandbox) -> Result<IpAddr, StartFailed>;
 
-    /// Removes the pod's network and scratch volumes. The pod's containers must have exited.
+    /// Removes the pod's network and `emptyDir` volumes. The pod's containers must have exited.
     fn remove_sandbox(&mut self, pod_uid: &str);
 
     /// Starts a container in the pod.
@@ -155,8 +155,8 @@ pub trait ContainerRuntime: Send {
 
     fn delete_volume(&mut self, volume: &str);
 
-    /// Whether this runtime runs programs in its containers. If not, probes and hooks have nothing to act on, so the
-    /// kubelet accepts even the kinds that it does not model.
+    /// Whether containers execute a program. A stub runtime returns `false`. The kubelet then accepts pods with
+    /// unsupported probes and hooks, because there is no program for them to act on.
     fn runs_programs(&self) -> bool {
         true
     }

@@ -19,7 +19,7 @@ use tokio::task::AbortHandle;
 
 use super::{BoxFuture, HostId};
 
-/// One run of a host, from its start until it is killed.
+/// Identifies one lifetime of a simulated host, from a start until the next kill. A restarted host gets a new ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HostBootId {
     pub(super) host: HostId,
@@ -119,8 +119,8 @@ impl Hosts {
         HostBootId { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Aborts the tasks that were registered for the host with [`Self::register_task`]. Also advances the host's boot
-    /// number, so that tasks spawned after the kill can run while older tasks cannot.
+    /// Aborts all tasks registered for the host with [`Self::register_task`]. Also gives the host a new [`HostBootId`].
+    /// Tasks that hold the old ID never run again, but newly spawned tasks do.
     pub(super) fn abort_tasks_of_killed_host(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();
@@ -155,8 +155,8 @@ impl Hosts {
         self.0.lock().frozen.contains(&id)
     }
 
-    /// Returns the state of `boot`'s host: running, paused, or killed since that boot. If the host is paused, the
-    /// calling task is woken when the host resumes.
+    /// Returns whether the host `boot.host` is running, is paused, or has been killed since `boot` was issued. If the
+    /// host is paused, the calling task is woken when the host resumes.
     pub(super) fn run_state(&self, boot: HostBootId, context: &Context<'_>) -> HostRunState {
         let mut table = self.0.lock();
         let frozen = table.frozen.contains(&boot.host);

@@ -125,15 +125,15 @@ pub trait Net: Send + Sync {
         GIGABIT_BYTES_PER_SEC
     }
 
-    /// Starts (`true`) or ends (`false`) a period in which the caller injects no faults. During this period, simulated
-    /// etcd members may skip heartbeats to save CPU time.
+    /// Tells the network that the test will inject no faults for now (`true`), or may inject them again (`false`).
+    /// While no faults are expected, simulated etcd members may skip heartbeats to save CPU time.
     ///
-    /// End the period at least five seconds before the next fault. Otherwise the members may notice the fault up to
-    /// five seconds late.
+    /// Pass `false` at least five seconds before the next fault. Otherwise the members may notice the fault up to five
+    /// seconds late.
     fn rest(&self, _fault_free: bool) {}
 
-    /// Whether the network is in a fault-free period, started with [`Net::rest`]. Simulated etcd members may then skip
-    /// heartbeats to save CPU time.
+    /// Whether the test has promised, by calling [`Net::rest`], to inject no faults for now. Simulated etcd members may
+    /// then skip heartbeats to save CPU time.
     fn is_at_rest(&self) -> bool {
         false
     }

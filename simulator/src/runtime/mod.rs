@@ -142,7 +142,7 @@ impl SimRuntime {
         self.inner.lock().stand_ins.insert(image_repository(image).to_owned(), substitute);
     }
 
-    /// Returns the network host of the pod's current sandbox.
+    /// Returns the simulated host that represents the pod on the network, or `None` if the pod has no sandbox.
     #[must_use]
     pub fn pod_host_id(&self, namespace: &str, pod: &str) -> Option<HostId> {
         self.inner.lock().find_pod(namespace, pod).map(|pod| pod.host)
@@ -165,7 +165,7 @@ impl SimRuntime {
         pods.filter(|pod| pod.sandbox.namespace == namespace).map(|pod| pod.host).collect()
     }
 
-    /// Returns the ID of `node` on the simulated network. The node's kubelet sends its probes from this host.
+    /// Returns the simulated host that represents `node` on the network. Kubelet probes are sent from that host.
     #[must_use]
     pub fn node_host_id(&self, node: &str) -> Option<HostId> {
         self.inner.lock().nodes.get(node).copied()

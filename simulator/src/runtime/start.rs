@@ -56,8 +56,8 @@ impl RuntimeState {
             }
             Some(ImageSubstitute::Prepares(_)) if has_data => {
                 return Err(failed(
-                    "not modelled: the simulator runs a substitute for this container's image, \
-                     and the substitute cannot mount a PersistentVolume",
+                    "not modelled: mounting a PersistentVolume in this container. The simulator \
+                     only imitates the container's image",
                 ));
             }
             Some(ImageSubstitute::Prepares(images)) => images.start(start)?,

@@ -22,7 +22,7 @@ struct StoredObject {
     modified: Timestamp,
 }
 
-/// A requirement that a bucket places on uploads: a checksum or server-side encryption. Tests enable a rule as a fault.
+/// A requirement that uploads have a checksum or request encryption. Tests enable one to simulate a stricter bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadRule {
     /// Object Lock is enabled, so every upload and part must have a checksum.

@@ -96,8 +96,8 @@ impl Resolve for SystemResolver {
     }
 }
 
-/// Prints an etcd member's log without repeating lines. Each poll of the log returns the most recent lines, which may
-/// already have been printed. The field holds the previous poll's lines, so that those can be skipped.
+/// Prints each line of an etcd member's log once. Successive reads of the log overlap, so the printer remembers the
+/// lines of the previous read and skips them.
 #[derive(Default)]
 struct LogPrinter(Vec<String>);
 

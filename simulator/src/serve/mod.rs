@@ -172,7 +172,7 @@ To connect and start the operator, run in another terminal:
     for (spec, urls) in &clusters.endpoints {
         writeln!(
             out,
-            "A cluster with {spec} is also running, outside Kubernetes:\n\n  export ETCDCTL_ENDPOINTS={}\n",
+            "A cluster with {spec} is also running, outside Kubernetes. To use it with etcdctl:\n\n  export ETCDCTL_ENDPOINTS={}\n",
             urls.join(",")
         )?;
     }

@@ -39,7 +39,7 @@ use crate::{
     runtime::{ContainerStartRequest, EtcdImages, Images, OneShotExit, OneShotProcess, Process},
 };
 
-/// The operator's container image in simulated worlds.
+/// The name of the operator's container image in the simulator.
 pub const OPERATOR_IMAGE: &str = "etcd-operator:dev";
 
 /// A set-once cell for the [`Interceptor`] that injects faults into the API calls of all backup and restore pods.

@@ -26,12 +26,12 @@ use super::{
 };
 use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 
-/// The streaming etcd methods that are not intercepted, because interception waits for the complete response.
+/// Streaming etcd methods. They bypass fault injection, which would block until the whole response had arrived.
 const ETCD_STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
-/// The interval and timeout of the gateway's HTTP/2 keepalive pings to etcd members. 10 s is grpc-go's minimum.
+/// The interval and timeout of this proxy's HTTP/2 keepalive pings to etcd members. 10 s is grpc-go's minimum.
 ///
-/// The gateway answers the proxied program's pings itself, so only its own pings can detect an unresponsive member.
+/// A client's pings end at the proxy and never reach etcd, so the proxy must detect unresponsive members itself.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A proxy through which a real program, running outside the simulation, connects to simulated hosts.

@@ -112,8 +112,8 @@ pub trait Interceptor: Send + Sync {
 }
 
 impl OutgoingCall {
-    /// Whether an interceptor may replace this call's request body, which is true for writes and for etcd's `Range`.
-    /// Replacing a `Range` body lets an interceptor change whether the read is linearizable.
+    /// Whether an [`Interceptor`] may rewrite this call's request body. True for all writes. Also true for etcd's
+    /// `Range`, so that an interceptor can switch a read between linearizable and serializable.
     pub(super) fn has_replaceable_body(&self) -> bool {
         self.writes || (self.to == CallDestination::Etcd && self.name == "Range")
     }

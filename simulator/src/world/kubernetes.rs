@@ -189,10 +189,10 @@ impl World {
     }
 }
 
-/// Returns the operator's CRDs, and initializes the CEL parser as a side effect.
+/// Returns the operator's CRDs. Also warms up the CEL parser, to keep simulations deterministic.
 ///
-/// The parser builds global tables on first use. If only the first simulation in a process did that work, it could
-/// differ from later simulations with the same seed.
+/// The parser builds global tables on first use. Without the warm-up, only the first simulation in a process would do
+/// that work, so two simulations with the same seed could differ.
 fn load_operator_crds() -> Vec<Value> {
     let crds = ::operator::api::crds().map(|crd| serde_json::to_value(crd).unwrap_or(Value::Null));
     // Installing the CRDs in a throwaway API server runs the CEL parser.

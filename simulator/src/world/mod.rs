@@ -74,7 +74,7 @@ pub const API_PORT: u16 = 6443;
 
 #[derive(Clone, Debug)]
 pub struct WorldOptions {
-    /// The seed from which all of the world's randomness is derived.
+    /// The seed from which all randomness in the simulated cluster is derived.
     pub seed: Seed,
     pub nodes: usize,
     /// The delays of the simulated control plane.

@@ -271,7 +271,7 @@ impl Dial for OperatorEtcdDialer {
     }
 }
 
-/// Adapts the world's clock to the operator's `Clock` trait.
+/// Adapts the simulator's clock to the operator's `Clock` trait.
 pub(super) struct OperatorClockAdapter(pub(super) Clock);
 
 impl operator::Clock for OperatorClockAdapter {

@@ -1,8 +1,8 @@
-//! Runs the operator under the RBAC roles of its manifest.
+//! Restricts the operator to the RBAC roles in its manifest.
 //!
-//! Invariants: enforcing the roles does not change a run's trace unless a request is denied. Creating RBAC objects
-//! would change the trace, so the roles are kept outside the API server's storage. For the same reason, the API server
-//! identifies the operator by its user agent.
+//! Invariants: as long as no request is denied, a run has the same event log with and without RBAC. To achieve this,
+//! the roles are passed directly to the API server instead of being created as objects. The operator's requests are
+//! also unchanged: the API server recognizes them by their user agent.
 
 use serde_json::Value;
 

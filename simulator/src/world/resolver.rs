@@ -26,7 +26,7 @@ pub trait ServiceRouter: Send + Sync {
     fn route(&self, to: SocketAddr) -> io::Result<SocketAddr>;
 }
 
-/// Resolves host names and Service addresses in a world. Clones share the same state.
+/// Resolves host names and Service addresses for the simulated hosts. Clones share the same state.
 #[derive(Clone)]
 pub struct WorldResolver {
     own: Arc<Mutex<BTreeMap<String, IpAddr>>>,

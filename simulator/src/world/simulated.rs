@@ -37,8 +37,8 @@ impl SimWorld {
         let _ = self.volume_wrapper.set(volume_wrapper);
     }
 
-    /// Starts a world inside a simulation. `versions` lists the etcd images that can be pulled; if it is empty, all
-    /// can.
+    /// Starts a Kubernetes cluster on the network and clock of `simulation`. `versions` lists the etcd versions whose
+    /// images can be pulled. An empty list allows all versions.
     ///
     /// # Errors
     /// If the network has too few addresses.
@@ -52,7 +52,7 @@ impl SimWorld {
         Self::start_on_platform(platform, options, versions).await
     }
 
-    /// Starts a world on the given network and clock.
+    /// Starts a simulated Kubernetes cluster on the network and clock of `platform`.
     ///
     /// # Errors
     /// If the network has too few addresses.

@@ -22,8 +22,8 @@ pub struct ClientInstrumentation {
 }
 
 impl ClientInstrumentation {
-    /// Creates the call counting and fault injection for one process's API clients. `kill_process` is called when
-    /// `interceptor` decides to crash that process.
+    /// Creates the instrumentation for one process. `counter` counts its API calls, and `interceptor` injects faults
+    /// into them. `kill_process` is called when `interceptor` decides to crash the process.
     pub fn new(
         counter: CallCounter,
         interceptor: Arc<dyn Interceptor>,

@@ -81,11 +81,11 @@ pub(super) struct StubContainerRuntime {
     container_count: u64,
 }
 
-/// Runs the background task that makes containers exit right after they start: init containers, and those set to
-/// [`Behavior::Exit`].
+/// Runs a background loop that ends short-lived containers as soon as they start. These are init containers, and
+/// containers set to [`Behavior::Exit`].
 ///
-/// The runtime's `start` method cannot do this. Identifying an init container requires reading the pod from the API
-/// server, which is locked during `start`.
+/// Recognizing an init container requires reading its pod from the API server. The runtime's `start` method runs while
+/// the API server is locked, so this work needs a separate task.
 pub(super) async fn run_container_exit_loop(
     api: Arc<Mutex<ApiServer>>,
     runtime: Arc<Mutex<StubContainerRuntime>>,

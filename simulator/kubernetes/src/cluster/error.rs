@@ -16,20 +16,21 @@ pub enum ClusterError {
     EmptyManifest,
     /// A document is not a Kubernetes object.
     #[error(
-        "a document in the manifest has no apiVersion or no kind. Note that `Cluster::apply` \
-         takes YAML text, not a path"
+        "a document in the manifest is missing apiVersion or kind. If you passed a file path to \
+         `Cluster::apply`, pass the contents of the file instead"
     )]
     MissingKind,
     /// The cluster does not serve an object's kind.
     #[error(
-        "the cluster has no kind {kind:?} in apiVersion {api_version:?}. If it is a custom kind, apply \
-         its CRD first. If it is a built-in kind, the simulator does not model it in that apiVersion"
+        "the cluster has no kind {kind:?} in apiVersion {api_version:?}. For a custom resource, \
+         apply its CRD first. Otherwise, check the spelling. The simulator supports only some \
+         built-in kinds and versions"
     )]
     UnknownKind { api_version: String, kind: String },
     /// The API server rejected an object.
     #[error("cannot apply {kind} {name:?}: {source}")]
     Rejected { kind: String, name: String, source: Box<ApiError> },
-    /// A condition did not become true. `details` has the denied requests and the cluster's last actions.
+    /// A wait timed out. `details` lists the requests that RBAC denied, and the cluster's most recent actions.
     #[error("timed out after {timeout:?} waiting for {what}\n{details}")]
     Timeout { what: String, timeout: Duration, details: String },
 }

@@ -1,6 +1,6 @@
-//! Faults in the requests and watches of the controller under test.
+//! Injects faults into the API requests and watches of the controller under test.
 //!
-//! Invariants: [`Fault::fired`] counts only the times that a fault had an effect that a client could observe.
+//! Invariants: [`Fault::fired`] increases only when a fault visibly affects a client.
 
 use std::time::Duration;
 
@@ -187,10 +187,10 @@ impl FaultTable {
         Fault { table: self.clone(), index }
     }
 
-    /// Triggers the oldest fault that applies to `call`, and increments its `fired` count.
+    /// Finds the oldest fault that applies to `call` and for which `select` returns `Some`. Increments that fault's
+    /// `fired` count, and returns the value from `select`.
     ///
-    /// `select` filters the faults by index and effect: it returns `None` to pass over a fault. This method returns the
-    /// value that `select` gave for the triggered fault.
+    /// `select` receives each fault's index and effect.
     fn trigger_matching_fault<T>(
         &self,
         call: &ApiRequest,
@@ -238,8 +238,8 @@ impl FaultTable {
         .is_some()
     }
 
-    /// Wraps a watch stream so that faults affect it, including faults that are injected later. The watch sends the
-    /// changes after `start_revision`. Pass `None` for a watch with `sendInitialEvents`.
+    /// Wraps the watch stream `events` so that current and future faults can stall or expire the watch.
+    /// `start_revision` is the `resourceVersion` at which the watch starts, or `None` if it uses `sendInitialEvents`.
     pub(super) fn apply_to_watch(
         &self,
         call: &ApiRequest,

@@ -41,8 +41,8 @@ use crate::{
     },
 };
 
-/// How far a new cluster's start time is backdated. The control plane uses this time to create the Nodes and default
-/// ServiceAccounts before the test begins.
+/// How old a new cluster is when the test begins. The control plane needs this head start to create the Nodes and the
+/// default ServiceAccounts.
 const INITIAL_CLUSTER_AGE: SignedDuration = SignedDuration::from_secs(1);
 const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many lines of recent activity a failed wait shows.
@@ -110,13 +110,13 @@ impl Cluster {
         Self { server, containers, wait_timeout: DEFAULT_WAIT_TIMEOUT, _tasks: tasks }
     }
 
-    /// Returns a client for the test itself. It may do everything, and no fault affects it.
+    /// Returns a client for the test's own requests. It has full permissions, and injected faults do not affect it.
     #[must_use]
     pub fn client(&self) -> Client {
         self.server.client(Caller::Test)
     }
 
-    /// Returns a client for the controller under test. It may do everything, and faults affect it.
+    /// Returns a client for the controller under test. It has full permissions, and injected faults affect it.
     #[must_use]
     pub fn controller_client(&self) -> Client {
         self.server.client(Caller::controller(None))

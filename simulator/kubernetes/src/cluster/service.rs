@@ -76,7 +76,7 @@ impl Caller {
     }
 }
 
-/// The state that a cluster shares with its clients.
+/// The in-process server behind a `Cluster`'s clients. It applies injected faults and calls the API server.
 pub(super) struct Server {
     pub(super) api: Arc<Mutex<ApiServer>>,
     pub(super) clock: Clock,

@@ -55,7 +55,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until `condition` returns true. `description` completes the message "timed out waiting for".
+    /// Waits until `condition` returns true. On timeout, the error uses `description` to say what was awaited.
     ///
     /// # Errors
     /// On timeout.

@@ -52,7 +52,7 @@ impl ControlPlane {
         self.notes.push(TraceEntry { who: node.to_owned(), what });
     }
 
-    /// Adds a new worker node in the same zone as the node `removed`.
+    /// Adds a worker node to replace the node named by `removed`. The new node is in the same zone.
     pub fn replace_node(&mut self, api: &mut ApiServer, now: Timestamp, removed: &str) {
         let zone = self.machines.iter().find(|it| it.name == removed);
         let zone = zone.and_then(|it| it.zone.clone());

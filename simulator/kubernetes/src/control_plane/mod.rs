@@ -88,8 +88,8 @@ impl Default for ControlPlaneOptions {
             places: ClusterTopology::default(),
             workers: WorkerOptions::default(),
             sign: |_, _, _| {
-                Err("not modelled: issuing cert-manager certificates without a signing function. \
-                     Set `ControlPlaneOptions::sign`"
+                Err("not modelled: the simulated cert-manager has no function to sign \
+                     certificates with. Set `ControlPlaneOptions::sign`"
                     .to_owned())
             },
         }

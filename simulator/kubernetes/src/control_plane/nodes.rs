@@ -31,8 +31,8 @@ pub struct WorkerOptions {
 }
 
 impl WorkerOptions {
-    /// Returns how far a machine's clock is off. `index` numbers the machines in the order in which they joined, from
-    /// 0. The first five offsets are `clock_skew` times 1, -1, 0, 0.5 and -0.5. The pattern then repeats.
+    /// Returns the clock offset of the `index`-th machine to join the cluster, counting from 0. Successive machines
+    /// cycle through `clock_skew` multiplied by 1, -1, 0, 0.5 and -0.5.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
         const CLOCK_OFFSETS_IN_HALF_SKEWS: [i32; 5] = [2, -2, 0, 1, -1];
         self.clock_skew * CLOCK_OFFSETS_IN_HALF_SKEWS[index % CLOCK_OFFSETS_IN_HALF_SKEWS.len()] / 2

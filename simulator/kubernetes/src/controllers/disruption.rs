@@ -128,8 +128,9 @@ fn total_desired_replicas(api: &ApiServer, pods: &[Arc<Value>]) -> Result<i64, S
 fn find_workload(api: &ApiServer, namespace: &str, owner: &Owner) -> Result<Arc<Value>, String> {
     let r =
         [&STATEFUL_SETS, &REPLICA_SETS, &DEPLOYMENTS].into_iter().find(|r| r.kind == owner.kind);
-    let r =
-        r.ok_or_else(|| format!("not modelled: reading the replica count of a {}", owner.kind))?;
+    let r = r.ok_or_else(|| {
+        format!("not modelled: disruption budgets for pods owned by a {}", owner.kind)
+    })?;
     let found = api.get(r, namespace, &owner.name).filter(|found| found.uid() == owner.uid);
     found.ok_or_else(|| format!("{r} {:?} not found", owner.name))
 }

@@ -193,8 +193,8 @@ fn remove_finalizer_and_update(
     cluster.update(resource, released).map(drop)
 }
 
-/// Returns the work queue key of `object`, with the resource ID in front of the name. The garbage collector handles all
-/// kinds, so namespace and name alone would be ambiguous.
+/// Returns the garbage collector's queue key for `object`. The key includes the resource type, `resource_id`, because
+/// objects of different kinds can have the same namespace and name.
 fn queue_key_with_resource_id(resource_id: &str, object: &Value) -> ObjectKey {
     ObjectKey::new(object.namespace(), &format!("{resource_id} {}", object.name()))
 }
@@ -214,7 +214,8 @@ fn resolve_owner(
 ) -> ApiResult<Option<Arc<Value>>> {
     let Some(resource) = api.resource_of_kind(&owner.api_version, &owner.kind) else {
         let why = format!(
-            "cannot look up the object's owner, because the API server has no kind {} in {}",
+            "cannot look up the object's owner, because the API server has no kind {} in \
+             apiVersion {}",
             owner.kind, owner.api_version
         );
         return Err(ApiError::new(500, "", why));

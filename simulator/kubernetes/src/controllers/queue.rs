@@ -55,8 +55,8 @@ impl Requeue {
 pub struct WorkQueue {
     /// Keys queued because of a change, due after the controller's reaction delay.
     changed: DelayQueue,
-    /// Keys waiting for a retry or a timed requeue. A key stays here even if its object changes and is reconciled in
-    /// the meantime.
+    /// The objects that wait for a retry or a timed requeue. A reconcile triggered by a change does not cancel these
+    /// entries.
     again: DelayQueue,
     failures: BTreeMap<ObjectKey, u32>,
 }

@@ -95,7 +95,7 @@ pub(super) fn build_pod(owner: &Value) -> Value {
 }
 
 /// Creates `missing_count` copies of `pod` for the workload `owner`, and records an Event for each. Stops at the first
-/// error. The `active_count` pods that `owner` already has count towards [`MAX_ACTIVE_PODS`].
+/// error, or when `owner` reaches [`MAX_ACTIVE_PODS`]. `active_count` is the number of pods that it already has.
 pub(super) fn create_pods(
     cluster: &mut ControllerClient,
     owner: &Value,

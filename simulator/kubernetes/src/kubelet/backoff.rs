@@ -9,7 +9,7 @@ const INITIAL_BACKOFF_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_secs(300);
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_secs(600);
 
-/// The back-off of one container or image.
+/// The exponential back-off state for restarting one container or pulling one image.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Backoff {
     entry: Option<BackoffEntry>,
@@ -22,8 +22,8 @@ struct BackoffEntry {
 }
 
 impl Backoff {
-    /// Returns the back-off delay if a retry must still wait, or `None` if the retry may start. The delay counts from
-    /// `failed_at`; it is not the time remaining.
+    /// Checks whether a retry must still wait after the failure at `failed_at`. If so, returns the full length of the
+    /// back-off (not the time remaining). Returns `None` if the retry may start.
     #[must_use]
     pub fn delay_if_backing_off(
         &self,

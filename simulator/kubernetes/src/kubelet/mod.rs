@@ -384,8 +384,8 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
     pods.into_iter().find(|pod| pod.uid() == uid && pods::node_name(pod) == Some(node))
 }
 
-/// Whether the worker's copy of the pod already reflects `change`, judged by `resourceVersion`. This happens, for
-/// example, when the worker made the change itself.
+/// Whether `worker` already has the pod at the `resourceVersion` of `change`, for example because the worker made the
+/// change itself.
 fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]

@@ -137,12 +137,10 @@ fn probe_port_and_path<'a>(
     Ok((port.into(), "/health?etcdctl"))
 }
 
-/// Parses the port from a probe command that runs `etcdctl endpoint health` against localhost. Returns `None` for any
-/// other command.
+/// Returns the port that an exec probe checks, if its command is `etcdctl endpoint health` against localhost.
 ///
-/// The simulator sends `GET /health?etcdctl` to that port instead of running etcdctl. Like the command, this request
-/// does a linearizable read and lists alarms. The `?etcdctl` marker makes the request fail on a learner, as the real
-/// command does.
+/// The simulator emulates that command by sending `GET /health?etcdctl` to the port. The request behaves like the real
+/// command: it does a linearizable read, lists alarms and, because of `?etcdctl`, fails on a learner.
 fn etcdctl_health_port(command: &Value) -> Option<u16> {
     let arguments = command.as_array()?.iter().filter_map(Value::as_str);
     let (flags, command): (Vec<_>, Vec<_>) = arguments.partition(|it| it.starts_with('-'));

@@ -1,7 +1,7 @@
-//! Simplifies pod specs for a container runtime that only pretends to run containers, with no program inside.
+//! Simplifies pod specs for a stub container runtime, whose containers execute nothing.
 //!
-//! The simulated kubelet normally rejects host networking and unsupported probes, hooks and volume types. These
-//! features make no difference without a program, so this module replaces or removes them.
+//! The simulated kubelet normally rejects pods that use features it lacks: host networking and some probes, hooks and
+//! volume types. A stub container does not need these features, so this module replaces or removes them.
 
 use std::sync::Arc;
 
@@ -12,11 +12,11 @@ use crate::runtime::ContainerRuntime;
 
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
-/// The volume types that are replaced with an empty directory when no program runs in the containers.
+/// Volume types that the kubelet replaces with an empty directory if the container runtime is a stub that runs nothing.
 const VOLUME_TYPES_MOUNTED_EMPTY: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
-/// Returns the pod that the kubelet should run. This is normally `pod` itself. If the containers of `runtime` have no
-/// program inside, it is a copy with unsupported features replaced or removed.
+/// Returns `pod` unchanged, unless `runtime` is a stub that executes no programs. For a stub, returns a copy in which
+/// the features that the simulated kubelet lacks are replaced or removed.
 pub(super) fn pod_adapted_to_runtime(
     pod: &Arc<Value>,
     runtime: &dyn ContainerRuntime,

@@ -1,10 +1,9 @@
-//! Computes the termination message of an exited container, in three steps:
-//! - Take the last 4096 bytes of `/dev/termination-log` (`tail.ReadAtMost` in the kubelet's `getTerminationMessage`).
-//! - If that file is empty, fall back to the last 80 log lines, cut to their last 2048 bytes. Only a failed container
-//!   with the policy `FallbackToLogsOnError` falls back (Kubernetes documentation, "Customizing the termination
-//!   message").
-//! - Divide 12 KiB by the number of containers in the pod. If the message is longer than that, cut off its end
-//!   (`normalizeStatus` in the kubelet's `status_manager.go`).
+//! Computes the termination message of an exited container, as the real kubelet does:
+//! - The message is the last 4096 bytes of `/dev/termination-log` (`tail.ReadAtMost` in `getTerminationMessage`).
+//! - If that file is empty, a failed container with the policy `FallbackToLogsOnError` uses the end of its log: at most
+//!   80 lines and 2048 bytes (Kubernetes documentation, "Customizing the termination message").
+//! - A pod's containers share a limit of 12 KiB equally. A message that exceeds its share is truncated
+//!   (`normalizeStatus` in `status_manager.go`).
 
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Conformance tests against responses recorded from a real Kubernetes 1.34 API server.
 //!
-//! Each line of a file in `recorded/` holds one request and its response. The simulator replays each request against
-//! the object that the real server had stored at that point. One mismatch therefore cannot cause further mismatches.
+//! Each line of a file in `recorded/` holds one request and its response. Each replayed request starts from the real
+//! server's recorded object, not from the simulator's previous result. One mismatch therefore cannot cause others.
 
 use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ fn scenario_type_schema(scenario: &Value) -> TypeSchema {
     }
 }
 
-/// Builds the field manager for replaying the recorded request `step`, with the timestamp that the real server wrote.
+/// Builds the [`Manager`] with which to replay the recorded request `step`. Its timestamp comes from the recording.
 fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
@@ -149,8 +149,8 @@ fn replay_recorded_scenario(scenario: &Value) {
     }
 }
 
-/// Returns a copy of `expected` (the real server's result) with the `managedFields` of `found` (the simulator's
-/// result). `before` is the object before the request.
+/// Returns a copy of `expected` whose `managedFields` are taken from `found`. All arguments are versions of one object:
+/// `before` precedes the request, `found` is the simulator's result, and `expected` is the real server's result.
 fn expected_with_simulated_managed_fields(
     before: Option<&Value>,
     found: &Value,

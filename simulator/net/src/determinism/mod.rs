@@ -36,9 +36,9 @@ const SIMULATION_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 pub enum NotDeterministic {
     /// The program was built without `--cfg tokio_unstable`.
     #[error(
-        "start a simulation: the program was built without `--cfg tokio_unstable`. The repository's \
-         .cargo/config.toml sets this flag, but RUSTFLAGS overrides that file. Rebuild with \
-         RUSTFLAGS unset, or with the flag added to RUSTFLAGS"
+        "start a simulation: the program was built without `--cfg tokio_unstable`. Add that flag \
+         to RUSTFLAGS and rebuild. Or unset RUSTFLAGS, so that cargo takes the flag from the \
+         repository's .cargo/config.toml"
     )]
     TokioUnstable,
     /// ahash was used before its random source could be replaced.
@@ -49,16 +49,16 @@ pub enum NotDeterministic {
     Ahash,
     /// std bypasses the `getrandom` override and gets entropy from the kernel.
     #[error(
-        "start a simulation: randomness cannot be seeded, because Rust's standard library \
-         bypasses the simulator's `getrandom`. Build for a Linux target that links glibc \
-         dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: this build does not let the simulator control randomness by \
+         overriding `getrandom`. Build for a Linux target that links glibc dynamically, such as \
+         x86_64-unknown-linux-gnu"
     )]
     Entropy,
     /// std bypasses the `clock_gettime` override and reads the kernel's clock.
     #[error(
-        "start a simulation: time cannot be simulated, because Rust's standard library bypasses \
-         the simulator's `clock_gettime`. Build for a Linux target that links glibc \
-         dynamically, such as x86_64-unknown-linux-gnu"
+        "start a simulation: this build does not let the simulator control time by overriding \
+         `clock_gettime`. Build for a Linux target that links glibc dynamically, such as \
+         x86_64-unknown-linux-gnu"
     )]
     ClockGettime,
     /// The simulation's thread or tokio runtime could not be created.

@@ -60,9 +60,9 @@ impl LoopbackNet {
             Some((range, claim))
         });
         let Some((range, claim)) = claimed else {
-            let text = "no 127.X.0.0/16 loopback range is available. Either all ranges are in use, \
-                 or this machine has no loopback address besides 127.0.0.1. By default, only Linux \
-                 assigns all of 127.0.0.0/8 to the loopback interface";
+            let text = "no loopback address range (127.X.0.0/16) is available. On Linux, stop \
+                        other running simulators to free a range. Other systems provide only \
+                        127.0.0.1 by default, which is not enough";
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text));
         };
         Ok(Self::new(host_addresses(range), Some(claim), trace))

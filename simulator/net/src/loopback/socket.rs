@@ -186,7 +186,7 @@ impl<T: AbruptClose> Socket for TrackedSocket<T> {
 
 pub(super) struct LoopbackStream(Arc<TrackedSocket<TcpStream>>);
 
-/// Wraps a real TCP stream so that simulated faults affect it. The stream belongs to the host `boot.host`. `peer` is
+/// Wraps a real TCP stream so that simulated faults affect it. `boot` identifies the local simulated host. `peer` is
 /// the remote host, or `None` if the remote end is outside this network.
 pub(super) fn wrap_stream(
     network: Arc<LoopbackNetState>,
@@ -198,8 +198,8 @@ pub(super) fn wrap_stream(
 }
 
 impl LoopbackStream {
-    /// Returns the simulated result of writing `length` bytes to a peer whose machine went down. Returns `None` if the
-    /// machine has stayed up during this connection. The caller must then do a real write.
+    /// Fakes a write of `length` bytes if the peer's machine crashed during this connection, and returns the result.
+    /// Returns `None` if there was no crash, in which case the caller must do a real write.
     fn simulate_write_after_peer_crash(&self, length: usize) -> Option<io::Result<usize>> {
         let peer = self.0.peer?;
         if !self.0.muted.load(Ordering::Relaxed) {

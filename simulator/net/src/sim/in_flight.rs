@@ -1,7 +1,7 @@
-//! Tracks the unacknowledged bytes of each TCP connection, to tell whether an ACK lets a blocked sender continue.
+//! Counts the unacknowledged bytes of each TCP connection, so that the network can skip work for most ACKs.
 //!
-//! This saves CPU time. After delivering a packet, the network normally polls every host for outgoing packets, which is
-//! its most expensive operation. An ACK that unblocks no sender needs no such poll, and half of all packets are ACKs.
+//! After each delivery, the network polls all hosts for outgoing packets, which is its most expensive operation. After
+//! an ACK, that poll is needed only if the sender's window was full. Half of all packets are ACKs.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -40,10 +40,10 @@ impl InFlightTracker {
         self.0.entry(source_and_destination(packet, segment)).or_insert(fresh).next = next;
     }
 
-    /// Records the arrival of `packet`. Returns whether the destination host may now have packets to send.
+    /// Records the arrival of `packet`. Returns whether the receiving host may now have packets to send.
     ///
-    /// For an ACK without data, this is true only if the host's send window was full. For other packets, it is always
-    /// true.
+    /// Any packet can prompt a reply, except an ACK without data. Such an ACK matters only if it frees a full send
+    /// window.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);

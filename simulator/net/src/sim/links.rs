@@ -47,8 +47,7 @@ pub(super) struct Links {
     cut: BTreeMap<SourceAndDestination, Vec<(Instant, Packet)>>,
     retransmission: RetransmitTimers,
     silent: BTreeSet<IpAddr>,
-    /// The addresses of hosts whose machine is down. This is a subset of the `silent` field, which lists the addresses
-    /// whose packets are dropped.
+    /// The addresses of hosts whose machine is down. Each is also listed in `silent`, so its packets are dropped.
     lost: BTreeSet<IpAddr>,
 }
 

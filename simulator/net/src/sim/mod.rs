@@ -216,7 +216,7 @@ impl SimNet {
     }
 
     /// Returns the IDs needed to open a socket on `host`. The [`KernelId`] selects the host's simulated TCP stack. The
-    /// [`HostBootId`] identifies one run of the host, so that the socket fails when that run ends.
+    /// [`HostBootId`] lets the socket detect that the host has since been killed.
     fn socket_owner_ids(&self, host: HostId) -> (KernelId, HostBootId) {
         let boot = match self.shared.tracker.current_boot() {
             Some(boot) if boot.host == host => boot,

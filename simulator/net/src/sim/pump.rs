@@ -18,7 +18,7 @@ use super::SimNetState;
 
 /// Wakes the background task that forwards packets between hosts.
 ///
-/// Tasks that are already runnable go first, so all of their writes are forwarded in one batch.
+/// Tokio runs the forwarding task after the other ready tasks, so their packets are forwarded in one batch.
 #[derive(Default)]
 pub(super) struct PacketForwardingWaker {
     set: AtomicBool,
@@ -38,7 +38,7 @@ impl PacketForwardingWaker {
 pub(super) struct PacketForwardingTask {
     shared: Arc<SimNetState>,
     arrival: Pin<Box<Sleep>>,
-    /// Whether the receiving tasks have already had a turn to read the packets that were just delivered.
+    /// Whether this task has already yielded after delivering packets, to let the receivers read them.
     waited: bool,
 }
 
@@ -49,8 +49,8 @@ impl PacketForwardingTask {
 
     /// Delivers the packets that are due, sends outgoing packets, and returns the next wake-up time.
     ///
-    /// `None` means: yield to other tasks, then call again immediately. This lets the tasks that just received data
-    /// write their replies before the ACKs for that data are sent.
+    /// If the result is `None`, the caller must yield and then call again. Yielding gives the receiving tasks time to
+    /// write their replies before the ACKs are sent.
     fn deliver_and_send_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

@@ -26,8 +26,8 @@ const MAX_RTO: Duration = Duration::from_secs(120);
 pub(super) struct RetransmitTimers(BTreeMap<ConnectionAddrs, Instant>);
 
 impl RetransmitTimers {
-    /// Schedules the retransmission of a packet that a partition held from `blocked_at` until `now`, and returns the
-    /// retransmission time. The packet's connection stalls until that time.
+    /// Schedules the retransmission of `packet` after a partition heals, and returns the scheduled time. The packet's
+    /// connection stalls until then. `blocked_at` is when the partition first blocked the packet.
     ///
     /// Returns `None` for packets that are never retransmitted: pure ACKs and non-TCP packets.
     pub(super) fn schedule_retransmit(
@@ -45,8 +45,8 @@ impl RetransmitTimers {
         Some(*self.0.entry(end).or_insert_with(|| next_retransmit_time(blocked_at, first, now)))
     }
 
-    /// Returns the time of the pending retransmission that `packet` must queue behind, or `None` if the packet can be
-    /// sent now.
+    /// Returns the time until which `packet` must wait, because an earlier packet on its connection has yet to be
+    /// retransmitted. Returns `None` if `packet` can be sent now.
     pub(super) fn stalled_until(&self, packet: &Packet) -> Option<Instant> {
         let Transport::Tcp(segment) = &packet.payload else { return None };
         if self.0.is_empty() || is_pure_ack(segment) {

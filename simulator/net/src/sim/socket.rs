@@ -74,8 +74,8 @@ impl<S> Drop for KernelSocket<S> {
 }
 
 impl SimNetState {
-    /// Returns `Ready` if the host identified by `boot` is running, and may therefore open a socket. Returns `Pending`
-    /// while the host is paused, and forever after it is killed.
+    /// Waits until the host `boot.host` is running, before a socket is opened on it. Returns `Pending` while the host
+    /// is paused. If the host has been killed, stays `Pending` forever.
     fn poll_may_open_socket(&self, boot: HostBootId, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             HostRunState::Open => Poll::Ready(()),
@@ -105,7 +105,7 @@ pub(super) async fn dial(
     Ok(Stream::new(SimStream(KernelSocket::new(shared, kernel, boot, stream))))
 }
 
-/// Opens a simulated TCP listener on `0.0.0.0:port` in `kernel`. The socket belongs to `boot` (one run of a host).
+/// Listens on `0.0.0.0:port` in a host's simulated TCP stack, `kernel`. The listener fails once the host is killed.
 pub(super) async fn bind(
     shared: Arc<SimNetState>,
     kernel: KernelId,

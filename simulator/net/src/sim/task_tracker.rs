@@ -1,8 +1,8 @@
-//! Tracks which boot each tokio task belongs to. A boot is one run of a host, from its start until it is killed.
-//! The network uses this to assign each connection to a boot, and to count tasks that outlive their boot.
+//! Tracks which simulated host each tokio task runs on, and in which boot (the time from a host's start to its kill).
 //!
-//! A new task belongs to the same boot as the task that spawned it. The tracking uses tokio's task hooks, so it also
-//! covers tasks spawned inside libraries such as hyper and kube.
+//! The network uses this to tie each connection to a boot, and to detect tasks that survive the kill. A new task
+//! inherits the host and boot of the task that spawned it. The tracking uses tokio's task hooks, so it also covers
+//! tasks spawned inside libraries such as hyper and kube.
 
 #![expect(clippy::disallowed_types, reason = "looked up and never iterated, with a fixed hasher")]
 
@@ -52,8 +52,7 @@ impl TaskTracker {
         self.0.lock().current
     }
 
-    /// Runs `action` as if on the host that `boot` identifies. Tasks that `action` spawns are tracked as part of that
-    /// run of the host.
+    /// Runs `action`, and records every task that it spawns as belonging to the simulated host identified by `boot`.
     pub(super) fn with_boot<R>(&self, boot: HostBootId, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
@@ -61,8 +60,8 @@ impl TaskTracker {
         result
     }
 
-    /// Returns the owner of each unfinished task, in no particular order. An owner is a boot: one run of a host,
-    /// from its start until it is killed.
+    /// Returns one [`HostBootId`] per unfinished task, identifying the host that the task was spawned on. The order is
+    /// unspecified.
     pub(super) fn owners_of_live_tasks(&self) -> Vec<HostBootId> {
         self.0.lock().tasks.values().copied().collect()
     }

@@ -19,10 +19,10 @@ pub(super) enum PacketArrivalAction {
     /// Reset both ends of the connection, because data arrived for a closed socket. Linux does the same. On its own,
     /// turmoil-net would acknowledge and discard the data, so the sender would never see an error.
     ResetBoth(ConnectionAddrs),
-    /// Deliver this ACK first, and then the arriving packet.
+    /// Complete the TCP handshake with this fake ACK, then deliver the arriving packet, which is a RST.
     ///
-    /// Used when a RST arrives during the TCP handshake, which would make turmoil-net leak the port. The ACK completes
-    /// the handshake, so the RST is safe to deliver. The listener then accepts a connection that is already reset.
+    /// The simulated TCP stack (turmoil-net) leaks the port if a RST arrives in the middle of a handshake. With the
+    /// ACK, the listener instead accepts a connection that is already reset.
     AckFirst(Packet),
 }
 
@@ -68,19 +68,18 @@ impl TcpWorkarounds {
         PacketArrivalAction::Deliver
     }
 
-    /// Whether `packet` resets a connection whose SYN has not been answered yet.
+    /// Whether `packet` is a RST for a connection whose receiver has not sent its SYN-ACK yet.
     ///
-    /// Before such a RST is delivered, [`TcpWorkarounds::on_arrival`] completes the handshake with a fake ACK. That ACK
-    /// is built from the SYN-ACK. So if this returns `true`, let the receiver send its SYN-ACK before calling
-    /// `on_arrival`.
+    /// If so, let the receiver send the SYN-ACK before calling [`TcpWorkarounds::on_arrival`]. That method needs the
+    /// SYN-ACK's sequence number, because it completes the handshake with a fake ACK before the RST is delivered.
     pub(super) fn is_reset_before_syn_ack(&self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return false };
         let (peer, local) = source_and_destination(packet, segment);
         segment.flags.rst && self.unanswered.contains(&(local, peer))
     }
 
-    /// Marks every received SYN as answered. Call this after all hosts have sent their queued packets, because those
-    /// include the SYN-ACKs.
+    /// Clears the set of connections that have yet to send a SYN-ACK. Call this once all hosts have sent their queued
+    /// packets, which include every pending SYN-ACK.
     pub(super) fn on_all_packets_sent(&mut self) {
         self.unanswered.clear();
     }

@@ -10,8 +10,8 @@ use super::response::Reply;
 use crate::api::ApiServer;
 
 const PROTOBUF_MEDIA_TYPE: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
-/// The old media type of the protobuf OpenAPI v2 document. Clients still send it in `Accept`. Responses use
-/// `PROTOBUF_MEDIA_TYPE` instead, because `@` is not allowed in a media type.
+/// The old media type of the protobuf OpenAPI v2 document, which clients still send in `Accept`. It contains an `@`,
+/// which is invalid in a media type, so responses use `PROTOBUF_MEDIA_TYPE` instead.
 const DEPRECATED_PROTOBUF_MEDIA_TYPE: &str =
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 

@@ -195,8 +195,8 @@ fn decode_message(
     Ok(object)
 }
 
-/// Whether a field of a protobuf message appears in JSON even when its value is zero. True if the field is a pointer in
-/// Go, or is not listed in `protobuf/messages.txt`.
+/// Whether the field `name` of a protobuf `message` appears in JSON even when it is zero, as Go pointer fields do.
+/// Defaults to `true` for fields that `protobuf/messages.txt` does not define.
 pub(crate) fn field_keeps_zero_value(message: &str, name: &str) -> bool {
     let field =
         PROTOBUF_MESSAGE_DEFINITIONS.get(message).and_then(|message| find_field(message, name));

@@ -21,7 +21,8 @@ pub struct RestartError {
 pub enum RestartFailure {
     /// The cluster ended in a different state with the restart than without it, so the controller is not idempotent.
     #[error(
-        "the restart led to a different cluster state (- without the restart, + with it):\n{diff}"
+        "the restart led to a different cluster state (- without the restart, + with the \
+         restart)\n{diff}"
     )]
     Diverged { diff: String },
     /// Two runs without a restart ended in different states, so the effect of a restart cannot be measured.
@@ -48,23 +49,23 @@ pub enum RestartFailure {
     Panicked { message: String },
     /// The test's setup (step 0) or a later step timed out. The limit is ten times `RestartCheck::quiet_period`.
     #[error(
-        "{} of the test timed out. Check whether it waits for something that never happens. The \
-         limit is ten times `RestartCheck::quiet_period` (by default, about an hour of virtual \
-         time in total)", step_name(*.step)
+        "{} of the test timed out. Check whether it waits for something that never happens. To \
+         allow more time, raise `RestartCheck::quiet_period`. The timeout is ten times that \
+         period", step_name(*.step)
     )]
     StepTimedOut { step: usize },
     /// The controller could not finish its work, because it used a resource or feature that the simulated cluster
     /// lacks.
     #[error(
-        "the test needs a resource or feature that the simulated cluster lacks. For a custom \
-         resource, apply its CRD in the test's setup. Not supported:{}",
+        "the test uses something that the simulated cluster does not support. If it is a custom \
+         resource, apply its CRD in the test's setup. Unsupported requests and features:{}",
         format_request_list(.what)
     )]
     NotServed { what: Vec<String> },
     /// The controller exited on its own. It must keep running until the check stops it.
     #[error(
-        "the controller exited on its own. The controller function passed to `RestartCheck::new` \
-         must run forever: await the controller there instead of spawning it"
+        "the controller exited before the check ended. The function passed to `RestartCheck::new` \
+         must run forever. If that function spawns the controller, await the controller instead"
     )]
     Returned,
     /// The controller's ServiceAccount lacks a permission.
@@ -88,13 +89,13 @@ impl fmt::Display for RestartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.restart {
             Some((number, write)) => {
-                write!(
+                writeln!(
                     f,
                     "the check failed when the controller was restarted after write {number} \
-                     ({write}): "
+                     ({write}):"
                 )?;
             }
-            None => write!(f, "the check failed before any controller restart: ")?,
+            None => writeln!(f, "the check failed before any controller restart:")?,
         }
         write!(f, "{}", self.failure)
     }

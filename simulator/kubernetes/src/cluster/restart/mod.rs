@@ -72,7 +72,7 @@ impl<F: AsyncFn(&Cluster) + Send> Step for F {
 }
 
 struct RunOutcome {
-    /// The settled state after the setup and after each step.
+    /// Snapshots of the cluster after the test's setup and after each step, taken once the controller stopped writing.
     states: Vec<ClusterState>,
     writes: usize,
 }
@@ -115,11 +115,11 @@ impl<'a> RestartCheck<'a> {
         self
     }
 
-    /// Sets the time without writes after which the controller counts as done. The default is six minutes of virtual
-    /// time. A failed write also resets the timer, unless the error is `AlreadyExists` or `NotFound`.
+    /// Sets how long the controller must go without writing to count as finished. The default is six minutes of virtual
+    /// time. Failed writes count as writing too, except for `AlreadyExists` and `NotFound` errors.
     ///
-    /// The check fails if the controller is not done within ten such periods after a step. It also fails if a run has
-    /// more than 1,000 writes.
+    /// After each test step, the controller has ten times this period to finish. The check fails if the controller
+    /// takes longer, or makes more than 1,000 writes in one run.
     pub fn quiet_period(self, quiet_period: Duration) -> Self {
         Self { quiet_period, ..self }
     }
@@ -260,8 +260,8 @@ impl<'a> RestartCheck<'a> {
         timeout(self.step_timeout(), quiet).await.map_err(|_| log.never_settled_error())
     }
 
-    /// Returns how long to wait for another write before the controller counts as done. The restart delay is added to
-    /// the quiet period, so that a controller that is down is not mistaken for an idle one.
+    /// Returns how long the controller must go without writing to count as finished. Includes [`RESTART_DELAY`], so
+    /// that a controller that is waiting to be restarted does not count as finished.
     fn quiet_period_with_restart_delay(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }

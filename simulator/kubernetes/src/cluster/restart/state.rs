@@ -1,6 +1,6 @@
 //! Takes snapshots of a cluster's objects and compares them. Values that vary between runs, such as UIDs, are masked.
 //!
-//! Invariants: masking generated name suffixes never merges objects. Two `web-*****` pods differ from one such pod.
+//! Invariants: objects are counted separately even if masking gives them the same name, such as `web-*****`.
 
 use std::{
     cmp::Reverse,
@@ -24,8 +24,8 @@ use crate::{
 /// Stands in for the random suffix of a `generateName` name, so that names compare equal across runs.
 const GENERATED_SUFFIX_PLACEHOLDER: &str = "*****";
 
-/// Masks the random `generateName` suffix in the name of a deleted object. Live objects get a different mask, so that a
-/// dangling reference does not compare equal to a valid one.
+/// Replaces the random suffix of a deleted object's generated name when runs are compared. It differs from the
+/// placeholder for existing objects, so that the comparison can tell a dangling reference from a valid one.
 const DELETED_OBJECT_SUFFIX_PLACEHOLDER: &str = "#####";
 
 /// Fields whose values are not compared, because the API server, the scheduler or a kubelet assigns them.
@@ -40,7 +40,7 @@ const CLUSTER_ASSIGNED_FIELDS: [&str; 8] = [
     "volume.kubernetes.io/selected-node",
 ];
 
-/// Pairs of (regex, placeholder) that mask values that vary between runs: UIDs, timestamps, IPs and token volume names.
+/// Regexes for values that vary between runs (UIDs, times, IPs, token volume names), each with its replacement text.
 static CLUSTER_ASSIGNED_VALUE_PATTERNS: LazyLock<[(Regex, &str); 4]> = LazyLock::new(|| {
     let patterns = [
         ("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
@@ -100,8 +100,8 @@ pub(super) fn generated_name(object: &Value) -> Option<String> {
 }
 
 impl ClusterState {
-    /// Captures the cluster's objects for comparison. `generated` lists names from `generateName`, including those of
-    /// deleted objects. `ignored` lists the fields to leave out, as (kind, JSON pointer).
+    /// Takes a snapshot of the cluster's objects, to compare with another run. `generated` holds the random names (from
+    /// `generateName`) to mask, even of deleted objects. `ignored` holds the (kind, JSON pointer) of fields to omit.
     pub(super) fn capture(
         api: &ApiServer,
         generated: BTreeSet<String>,

@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl DeploymentSync<'_, '_> {
-    /// Whether the Deployment's `spec.replicas` has changed since one of its non-empty ReplicaSets was last resized.
+    /// Whether the Deployment was scaled: `spec.replicas` differs from the value recorded on a non-empty ReplicaSet.
     pub(super) fn has_replica_count_changed(&self) -> bool {
         let mut desired = self
             .non_empty_replica_set_indexes()
@@ -86,8 +86,8 @@ impl DeploymentSync<'_, '_> {
             .try_for_each(|(index, size)| self.resize_replica_set(index, size))
     }
 
-    /// Returns the new replica count of the ReplicaSet at `index` that keeps its share of the Deployment's pods. For
-    /// example, a ReplicaSet with 3 of 10 pods gets 6 if `new_total` is 20. The result is rounded.
+    /// Returns the size that the ReplicaSet at `index` should have when its Deployment is scaled to `new_total` pods.
+    /// The ReplicaSet keeps its share, rounded: 3 of 10 pods become 6 of 20.
     fn proportional_size(&self, index: usize, new_total: i64) -> i64 {
         let before = integer_annotation(&self.sets[index], MAX_REPLICAS_ANNOTATION);
         let before = before.filter(|before| *before > 0);

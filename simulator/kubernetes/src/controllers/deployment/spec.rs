@@ -10,9 +10,9 @@ pub(super) struct DeploymentSpec {
     pub(super) paused: bool,
     /// Whether the strategy is `RollingUpdate` rather than `Recreate`.
     pub(super) rolling: bool,
-    /// `replicas` plus `maxSurge`.
+    /// The maximum number of pods during a rollout: `replicas` plus `maxSurge`.
     pub(super) max_replicas: i64,
-    /// `replicas` minus `maxUnavailable`.
+    /// The number of pods that must stay available during a rollout: `replicas` minus `maxUnavailable`.
     pub(super) min_available: i64,
     pub(super) progress_deadline: Option<SignedDuration>,
 }

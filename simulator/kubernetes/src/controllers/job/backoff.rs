@@ -30,7 +30,7 @@ impl FailureBackoff {
         }
     }
 
-    /// Returns the time before which no pod may be created.
+    /// Returns when the backoff ends and the Job may create pods again, or `None` if there is no backoff.
     pub(super) fn earliest_pod_creation_time(&self) -> Option<Timestamp> {
         let doublings = self.failures.checked_sub(1)?.min(10);
         self.last_failure?.checked_add((INITIAL_DELAY * (1 << doublings)).min(MAX_DELAY)).ok()

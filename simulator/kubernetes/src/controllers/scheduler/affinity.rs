@@ -38,10 +38,10 @@ fn node_matches_term(term: &Value, node: &Value) -> bool {
         && by_field.iter().all(|expression| matches_expression(expression, &fields))
 }
 
-/// Returns the topology domains (such as zones) that required pod anti-affinity forbids for `pod`.
+/// Finds the conflicts between `pod` and the already scheduled pods, `placed`, under required pod anti-affinity. A
+/// conflict can come from either pod's rules.
 ///
-/// Each domain is given as a pair: the anti-affinity term, and the node of the conflicting pod. The terms of both `pod`
-/// and the `placed` pods count.
+/// Returns one (anti-affinity term, scheduled pod's node) pair per conflict. Each pair rules out a topology domain.
 pub(super) fn anti_affinity_conflicts<'a>(
     pod: &'a Value,
     placed: &'a [PodWithNode],

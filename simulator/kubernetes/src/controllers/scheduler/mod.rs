@@ -151,8 +151,8 @@ fn choose_node(cluster: &ControllerClient, pod: &Value) -> Result<SchedulingDeci
     Ok(SchedulingDecision { node: node.to_owned(), unbound: claims.unbound })
 }
 
-/// Returns the pods that occupy a node, each with its node. Skips finished pods and the pod `except`. A pod that is
-/// still waiting for its volumes occupies the node that was selected for its PVCs.
+/// Returns every unfinished pod that is assigned to a node, with that node. The pod given as `except` is left out. An
+/// unscheduled pod counts as assigned if the scheduler has already selected a node for its PVCs.
 fn pods_occupying_nodes(
     cluster: &ControllerClient,
     nodes: &[Arc<Value>],

@@ -1,7 +1,7 @@
 //! Computes the owner references of a StatefulSet's PVCs from its retention policy.
 //!
-//! Invariants: references to unrelated owners are preserved. After a StatefulSet or pod is recreated under the same
-//! name, a PVC may still be owned by the deleted one. Such a PVC is left unchanged, to be garbage collected.
+//! Invariants: references to unrelated owners are preserved. A PVC whose owning StatefulSet or pod was deleted is left
+//! for the garbage collector, even if a new StatefulSet or pod has the same name.
 
 use serde_json::Value;
 

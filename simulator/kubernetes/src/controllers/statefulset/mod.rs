@@ -132,9 +132,9 @@ fn sync_stateful_set(
     Ok(requeue_for_min_ready_seconds(&state.spec, pods, cluster.now()))
 }
 
-/// Schedules another reconcile after `minReadySeconds`, if the number of available pods differs from `replicas`.
+/// Schedules another reconcile after `minReadySeconds`, unless exactly `replicas` pods are available.
 ///
-/// A ready pod becomes available just by waiting, so no watch event would trigger that reconcile.
+/// The timer is needed because no watch event fires when a pod has been ready long enough to become available.
 fn requeue_for_min_ready_seconds(
     spec: &StatefulSetSpec,
     pods: &[Arc<Value>],

@@ -28,10 +28,10 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`, or `None` if `rollingUpdate` is absent.
+    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`. Pods below the partition keep the old revision.
     ///
-    /// `None` differs from `Some(0)`: with `None`, a rolling update recreates any of the first `status.currentReplicas`
-    /// pods from the old ControllerRevision.
+    /// `None` if `rollingUpdate` is absent. A rolling update then replaces all pods. Until a pod's turn comes (judged
+    /// by `status.currentReplicas`), deleting that pod recreates it with the old revision.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,

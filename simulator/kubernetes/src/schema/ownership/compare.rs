@@ -68,9 +68,9 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Compares `old` and `new` as maps, lists or indivisible values, according to `kind`, and records the differences.
+    /// Records the differences between `old` and `new`. `kind` says whether to treat them as maps, lists or leaves.
     ///
-    /// Returns true if they are leaves, meaning that the comparison did not descend into fields or items.
+    /// Returns `true` if they were compared as whole values, and `false` if their fields or items were compared.
     fn compare_as_kind(
         &mut self,
         kind: TraversalKind,
@@ -132,10 +132,10 @@ impl FieldDiffBuilder {
         }
     }
 
-    /// Compares the old and new list items that have the key `element`.
+    /// Compares the old and new versions of one list item. `element` is the item's key, such as `[port=80]`.
     ///
-    /// `old` and `new` normally hold at most one item each. They hold more if the list has duplicate keys. The
-    /// duplicates are then compared together, as one value.
+    /// `old` and `new` are slices because a list may have several items with the same key. Such duplicates are compared
+    /// together, as one value.
     fn visit_items_with_key(
         &mut self,
         element: &PathElement,

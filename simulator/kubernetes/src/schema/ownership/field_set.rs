@@ -10,7 +10,7 @@ use crate::schema::types::TypeNode;
 /// A set of field paths, stored as a trie. The set can contain `.a` without `.a.b`, and `.a.b` without `.a`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct FieldSet {
-    /// Whether the path that ends at this trie node is in the set, rather than only a prefix of other paths.
+    /// Whether the set contains the path to this tree node. In the set `{.a.b}`, true for `.a.b` and false for `.a`.
     pub(super) member: bool,
     pub(super) children: BTreeMap<PathElement, FieldSet>,
 }
@@ -45,8 +45,8 @@ impl FieldSet {
         place.is_some_and(|place| place.member)
     }
 
-    /// Returns all paths, in the order that the API server uses in conflict messages. At each level, the paths that end
-    /// there come before the paths that continue. For example, `.b` comes before `.a.x`.
+    /// Returns all paths, in the order that the API server uses in conflict messages. A field's direct children come
+    /// before its deeper descendants. For example, `.b` comes before `.a.x`.
     pub(super) fn paths(&self) -> Vec<ManagedFieldPath> {
         let mut paths = Vec::new();
         self.collect_paths(&ManagedFieldPath::default(), &mut paths);
@@ -107,10 +107,10 @@ impl FieldSet {
         Self { member, children: children.collect() }
     }
 
-    /// Returns this set plus the parent fields of its paths, such as `.spec` for `.spec.replicas`. Pruning uses this to
-    /// avoid leaving empty parent objects behind.
+    /// Returns this set with the parents of its paths added. For example, `.spec.replicas` adds `.spec`.
     ///
-    /// Only parents that the schema declares are added, not map keys or list items.
+    /// Pruning uses this to avoid leaving empty parent objects behind. A parent is added only if it is a named property
+    /// in the schema `node`, so map entries and list items are never added.
     pub(super) fn with_parent_fields(&self, node: &TypeNode) -> Self {
         let children = self.children.iter().map(|(element, child)| {
             let (below, named) = match element {

@@ -39,8 +39,8 @@ impl ManagerId {
         id.with_api_version(&manager.api_version)
     }
 
-    /// Returns this ID with `api_version` set. The ID of an `Apply` entry is returned unchanged, because that entry
-    /// covers all API versions.
+    /// Sets the API version in the ID of an `Update` entry of `managedFields`. Has no effect for an `Apply` entry,
+    /// whose ID does not include a version.
     pub(super) fn with_api_version(self, api_version: &str) -> Self {
         match self.operation {
             ManagerOperation::Apply => self,

@@ -77,11 +77,10 @@ fn contains_element(items: &ListItems<'_>, element: &PathElement) -> bool {
     items.iter().any(|(other, _)| other == element)
 }
 
-/// Returns the order of the items after merging the applied list `new` into the live list `old`. For example, merging
-/// `[a, b]` into `[x, a]` gives `[x, a, b]`.
+/// Decides the order of a list's items after server-side apply. `old` is the live list, and `new` is the applied list.
 ///
-/// Items of `new` keep their order. An item that is only in `old` (here `x`) stays before the next item that is in both
-/// lists (here `a`).
+/// The applied items keep their order. An item that is only in the live list stays in front of the next item that both
+/// lists contain. For example, applying `[a, b]` to `[x, a]` gives `[x, a, b]`.
 fn merged_order(old: &ListItems<'_>, new: &ListItems<'_>) -> Vec<MergedItemSource> {
     let mut shared = new.iter().map(|(e, _)| e).filter(|e| contains_element(old, e));
     let mut next_shared = shared.next();

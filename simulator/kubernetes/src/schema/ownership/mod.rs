@@ -39,7 +39,7 @@ use self::{
 };
 use super::types::TypeSchema;
 
-/// The field manager that makes a write request, with the details of the request that `managedFields` records.
+/// The details of a write that `managedFields` records: field manager name, subresource, API version and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manager {
     /// The request's `fieldManager` parameter, or else the client name from its `User-Agent`.
@@ -154,10 +154,10 @@ pub fn owns_field(object: &Value, manager: &str, path: &[&str]) -> bool {
     managers.iter().any(|(id, entry)| id.manager == manager && entry.set.contains(&path.0))
 }
 
-/// Returns the `managedFields` entries to which an update's ownership changes are then applied.
+/// Chooses the `managedFields` that an update starts from, before the update's own changes are recorded.
 ///
-/// These are normally the entries of the stored object, `old`. A client can replace or clear them by setting
-/// `managedFields` in `new`, except in a write to a subresource.
+/// Normally returns the entries of the stored object, `old`. A client can replace or clear them by setting
+/// `managedFields` in `new`. Writes to a subresource always use the stored entries.
 fn base_managed_fields_for_update(
     old: Option<&Value>,
     new: &Value,

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Returns `merged` without the fields that `applier` has stopped applying. A field is kept if any manager still owns
-/// it. `previous` holds the fields of `applier`'s previous apply request.
+/// Deletes from the object `merged` the fields that the field manager `applier` sent in its last apply (`previous`) but
+/// now omits. A field is kept if any manager still owns it.
 pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,

@@ -2,10 +2,9 @@
 //!
 //! Reproduces three quirks of the real API server (`ScaleHandler` in apimachinery, up to 1.34). They matter to clients
 //! that set replicas with server-side apply:
-//! - A write to `Scale` can split a manager's `Update` entry in `managedFields` in two. The replicas field moves to the
-//!   new entry, which has no timestamp. This happens because `Update` entries are matched by API version, and `Scale`
-//!   has a different API version than the object.
-//! - After such a split, the next write reads only the last of the two entries.
+//! - A write to `Scale` can give a field manager a second `Update` entry in `managedFields`, with only the replicas
+//!   field and no timestamp. The server looks for the existing entry under the API version of `Scale`, and misses it.
+//! - If a manager has two such entries, the next write ignores the first.
 //! - After scaling to zero, the replicas field has no owner, because a `Scale` omits that field when it is zero.
 
 use serde_json::Value;
@@ -27,7 +26,7 @@ pub struct ScaleFieldOwnership<'a> {
 }
 
 impl<'a> ScaleFieldOwnership<'a> {
-    /// Reads the managers of `object`, whose replicas field is at `replicas_path`.
+    /// Reads the `managedFields` of `object`. `replicas_path` locates its replica count, as in `["spec", "replicas"]`.
     #[must_use]
     pub fn from_object(object: &Value, replicas_path: &'a [&'a str]) -> Self {
         Self { known: managers::read_managed_fields(object), replicas: replicas_path }

@@ -77,7 +77,7 @@ fn merge_map(
     Ok(merged)
 }
 
-/// Returns the live fields that `$retainKeys` keeps. Fails if the patch sets an unlisted field.
+/// Keeps only the fields of `live` that the patch lists in `$retainKeys`. Fails if the patch sets any other field.
 fn apply_retain_keys(
     live: &JsonObject,
     patch: &JsonObject,

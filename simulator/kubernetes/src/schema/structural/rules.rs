@@ -42,8 +42,8 @@ pub(super) fn evaluate_cel_rules(
 struct RuleEvaluationContext<'a> {
     /// The schema whose `x-kubernetes-validations` rules are evaluated on the current value.
     rules: &'a Schema,
-    /// The schema that defines the type of the value being validated. For a rule inside an `allOf`, this is the schema
-    /// that contains the `allOf`.
+    /// The schema that gives the current value its CEL type. The branches of an `allOf` declare no types, so their
+    /// rules use the enclosing schema.
     types: &'a Schema,
     /// Whether the value is a whole Kubernetes object (top-level or embedded), so that rules can read its metadata.
     is_object: bool,

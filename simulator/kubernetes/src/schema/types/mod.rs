@@ -22,8 +22,8 @@ pub(crate) use builtin_schemas::{recorded_schemas, referenced_schema_name};
 #[derive(Clone, Debug)]
 pub struct TypeSchema {
     pub(super) root: Arc<TypeNode>,
-    /// The Go zero value of this kind, as JSON. For `managedFields`, a create counts as an update from this value. The
-    /// creator therefore does not own fields that the zero value already has, such as an empty `spec`.
+    /// An empty object of this kind: the JSON of its zero-valued Go struct. A client that creates an object owns only
+    /// the fields that differ from this baseline. For example, it does not own an empty `spec`.
     pub(super) zero: Value,
     /// Whether `status` is a subresource, so that writes to it and to the rest of the object are separate.
     pub(super) status_subresource: bool,
@@ -166,10 +166,10 @@ impl TypeNode {
         }
     }
 
-    /// Whether the schema declares `field` as a property, such as `spec`. False for a map key, such as a label name.
+    /// Whether `field` is a named property in the schema (such as `spec`), as opposed to a map key (such as a label).
     ///
-    /// The two are owned differently. A manager owns each map key that it applies. For a declared object, the manager
-    /// owns only the fields inside.
+    /// This matters for server-side apply. Applying an object under a map key makes the field manager own the key
+    /// itself. Applying an object under a named property makes it own only the fields inside.
     pub(super) fn declares_field(&self, field: &str) -> bool {
         matches!(&self.shape, MergeShape::Map { fields, .. } if fields.contains_key(field))
     }

@@ -72,8 +72,8 @@ fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
 
 /// Converts an OpenAPI `schema` to a [`TypeNode`].
 ///
-/// `preserve_unknown` is true if an ancestor of `schema` sets `x-kubernetes-preserve-unknown-fields`. Nested schemas
-/// inherit that setting for server-side apply, although they do not for pruning.
+/// `preserve_unknown` is true if an enclosing schema sets `x-kubernetes-preserve-unknown-fields`. It is passed down
+/// because server-side apply, unlike pruning, applies that setting to nested schemas too.
 fn build_type_node(schema: &Value, preserve_unknown: bool) -> Arc<TypeNode> {
     Arc::new(TypeNode {
         shape: infer_merge_shape(schema, preserve_unknown),

@@ -9,8 +9,8 @@ pub enum SchemaError {
     /// The schema is invalid; a real API server rejects it too.
     #[error("{path}: {problem}")]
     Invalid {
-        /// The location of the error within the schema, such as `openAPIV3Schema.properties[spec].type`. It omits the
-        /// schema's own location in the CRD, which depends on the CRD's `spec.versions`.
+        /// The path to the error, such as `openAPIV3Schema.properties[spec].type`. The path starts at the schema,
+        /// because the prefix within the CRD depends on the CRD's `spec.versions`.
         path: String,
         /// The error message, such as `Required value: must not be empty for specified object fields`.
         problem: String,

@@ -9,8 +9,8 @@ use crate::schema::structural::{
     values,
 };
 
-/// JSON Schema keywords that the API server recognizes but rejects in a CRD's schema. Unrecognized keywords are not
-/// listed, because the server silently drops them.
+/// The JSON Schema keywords that make the API server reject a CRD. Keywords that the server does not know at all are
+/// silently dropped instead.
 const FORBIDDEN_KEYWORDS: &[&str] =
     &["$ref", "additionalItems", "definitions", "dependencies", "patternProperties"];
 
