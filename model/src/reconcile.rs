@@ -87,7 +87,7 @@ fn apply_decision(
         return Ok(after);
     }
     if let Some(members) = decision.seeds {
-        bootstrap_from_seeded_volumes(&mut after, members);
+        bootstrap_initial_members(&mut after, members);
         return Ok(after);
     }
     write_config_and_stateful_set(&mut after, decision);
@@ -112,7 +112,7 @@ fn apply_decision(
 /// Like the real operator, it does nothing if the status already has an ID.
 ///
 /// One atomic step is enough to model this, because no member is running yet.
-fn bootstrap_from_seeded_volumes(world: &mut World, member_count: u8) {
+fn bootstrap_initial_members(world: &mut World, member_count: u8) {
     if world.kube.has_id {
         return;
     }

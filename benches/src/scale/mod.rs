@@ -40,7 +40,7 @@ const EDIT_COUNT: usize = 300;
 const EDIT_INTERVAL: Duration = Duration::from_millis(200);
 /// Each spec edit goes to the healthy cluster that is this many places after the previous one, wrapping around. A large
 /// prime spreads the edits across namespaces.
-const EDITED_CLUSTER_INDEX_STEP: usize = 7919;
+const EDIT_TARGET_STRIDE: usize = 7919;
 const REQUESTS_METRIC: &str = "etcd_operator_api_requests_total";
 
 /// The flags of `report scale`.
@@ -126,7 +126,7 @@ impl BenchmarkRun {
     }
 
     /// Returns whether all EtcdClusters and EtcdUsers are ready, and a progress message with the counts.
-    fn all_ready_with_summary(&self) -> (bool, String) {
+    fn readiness_and_summary(&self) -> (bool, String) {
         let (world, all) = (self.world.lock(), self.clusters as usize);
         let all_users = all * workloads::ETCD_USER_NAMES.len();
         let (clusters, users) = (world.count_ready("etcdclusters"), world.count_ready("etcdusers"));
@@ -142,7 +142,7 @@ impl BenchmarkRun {
             sleep(PROGRESS_INTERVAL).await;
             self.operator.ensure_running()?;
             let queued = self.operator.fetch_metric_sum("etcd_operator_queue_depth").await?;
-            let (is_ready, summary) = self.all_ready_with_summary();
+            let (is_ready, summary) = self.readiness_and_summary();
             let quiet = self.world.lock().last_write.unwrap_or(start).elapsed();
             let summary = format!(
                 "{summary}. The work queue has {queued:.0} items. The last API write was \
@@ -173,7 +173,7 @@ impl BenchmarkRun {
         let (cpu, elapsed) =
             (self.operator.cpu_time()?.saturating_sub(cpu_before), start.elapsed());
         let requests = self.operator.fetch_metric_sum(REQUESTS_METRIC).await? - requests_before;
-        if let (false, summary) = self.all_ready_with_summary() {
+        if let (false, summary) = self.readiness_and_summary() {
             return Err(ScaleError::NotAtRest(format!("after the idle period, {summary}")));
         }
         let (clusters, cores) = (f64::from(self.clusters), cpu.div_duration_f64(elapsed));
@@ -199,7 +199,7 @@ impl BenchmarkRun {
         let mut ticks = interval(EDIT_INTERVAL);
         for edit in 0..EDIT_COUNT {
             ticks.tick().await;
-            self.world.lock().edit_spec(healthy[edit * EDITED_CLUSTER_INDEX_STEP % healthy.len()]);
+            self.world.lock().edit_spec(healthy[edit * EDIT_TARGET_STRIDE % healthy.len()]);
         }
         let deadline = Instant::now() + OPERATOR_PROGRESS_TIMEOUT;
         loop {
@@ -218,7 +218,7 @@ impl BenchmarkRun {
         latencies.sort_unstable();
         let [p50, p99, max] =
             [50, 99, 100].map(|percent| latencies[(EDIT_COUNT * percent).div_ceil(100) - 1]);
-        let (_, summary) = self.all_ready_with_summary();
+        let (_, summary) = self.readiness_and_summary();
         println!(
             "  edited healthy clusters {EDIT_COUNT} times while 10% of the clusters were \
              unresponsive. Time from an edit to the operator's first API write:"

@@ -19,7 +19,7 @@ pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Once no write has been acknowledged for this long, the cluster counts as down until the next one. Downtime does not
 /// count towards [`WATCH_DELIVERY_TIMEOUT`], because watchers may be unable to connect.
-const WRITE_GAP_OUTAGE_THRESHOLD: Duration = Duration::from_secs(10);
+const MAX_NORMAL_WRITE_GAP: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.
 /// The result is "undecided" if a write should have arrived by `now` but the client never managed to start its watch.
@@ -52,7 +52,7 @@ pub fn check_watch_delivery(
 fn last_write_due_for_delivery(history: &History, now: Duration) -> Option<&RecordedPut> {
     let (mut served, mut later) = (Duration::ZERO, now);
     history.puts.iter().rev().filter(|put| put.acknowledged.is_some()).find(|put| {
-        served += later.saturating_sub(put.ended).min(WRITE_GAP_OUTAGE_THRESHOLD);
+        served += later.saturating_sub(put.ended).min(MAX_NORMAL_WRITE_GAP);
         later = put.ended;
         served >= WATCH_DELIVERY_TIMEOUT
     })

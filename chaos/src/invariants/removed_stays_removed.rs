@@ -50,12 +50,12 @@ impl Invariant for RemovedStaysRemoved {
             self.clusters.clear();
             self.recovering_since = Some(observed.at);
         }
-        self.check_removed_not_listed(observed).or_else(|| self.check_removed_not_serving(observed))
+        self.find_reappeared_member(observed).or_else(|| self.find_serving_removed_member(observed))
     }
 }
 
 impl RemovedStaysRemoved {
-    fn check_removed_not_serving(&mut self, observed: &Observation) -> Option<String> {
+    fn find_serving_removed_member(&mut self, observed: &Observation) -> Option<String> {
         let is_back = |pod: &&ObservedPod| {
             pod.member.as_ref().is_some_and(|member| {
                 let known = self.clusters.get(&member.cluster);
@@ -73,7 +73,7 @@ impl RemovedStaysRemoved {
         Some(format!("member {} was removed, but led a separate cluster {lasted}", pod.name))
     }
 
-    fn check_removed_not_listed(&mut self, observed: &Observation) -> Option<String> {
+    fn find_reappeared_member(&mut self, observed: &Observation) -> Option<String> {
         let cluster = observed.member_statuses().next()?.cluster;
         let known = self.clusters.entry(cluster).or_default();
         let now = known.tracker.pick_non_stale_member_list(observed)?.ids();

@@ -23,7 +23,7 @@ use super::{
 struct StaleReadInterceptor;
 
 /// Protobuf encoding of `RangeRequest.serializable = true` (field 7).
-const SERIALIZABLE_TRUE_PROTOBUF: [u8; 2] = [0x38, 1];
+const ENCODED_SERIALIZABLE_FLAG: [u8; 2] = [0x38, 1];
 
 impl Interceptor for StaleReadInterceptor {
     fn rule(&self, _: &OutgoingCall) -> InterceptDecision {
@@ -40,7 +40,7 @@ impl Interceptor for StaleReadInterceptor {
 
     fn request(&self, call: &OutgoingCall, body: &Bytes) -> Option<Bytes> {
         let serializable =
-            |message: Vec<u8>| [message, SERIALIZABLE_TRUE_PROTOBUF.to_vec()].concat();
+            |message: Vec<u8>| [message, ENCODED_SERIALIZABLE_FLAG.to_vec()].concat();
         (call.name == "Range").then(|| grpc::rewrite_message(body, serializable))?
     }
 }

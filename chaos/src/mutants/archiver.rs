@@ -17,19 +17,19 @@ const FILE_NAME_REVISION_DIGITS: usize = 19;
 type LogLinesEditFn = fn(&mut Vec<Value>);
 
 /// Planted bug: the log archiver loses its first file, and names the second file as if it covered both.
-pub(super) fn hidden_log_gap_bug() -> Arc<dyn Interceptor> {
+pub(super) fn dropped_log_file_bug() -> Arc<dyn Interceptor> {
     store_hook_interceptor(DropFirstLogFile::default)
 }
 
 pub(super) fn missing_leases_bug() -> Arc<dyn Interceptor> {
     store_hook_interceptor(|| {
-        EditLogLines(|lines| lines.retain(|line| line.get("lease").is_none()))
+        LogEditingHook(|lines| lines.retain(|line| line.get("lease").is_none()))
     })
 }
 
 pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
     store_hook_interceptor(|| {
-        EditLogLines(|lines| {
+        LogEditingHook(|lines| {
             if let Some(second) = find_second_write_of_transaction(lines) {
                 lines.remove(second);
             }
@@ -39,7 +39,7 @@ pub(super) fn partial_transaction_bug() -> Arc<dyn Interceptor> {
 
 pub(super) fn reordered_transaction_bug() -> Arc<dyn Interceptor> {
     store_hook_interceptor(|| {
-        EditLogLines(|lines| {
+        LogEditingHook(|lines| {
             if let Some(second) = find_second_write_of_transaction(lines) {
                 lines.swap(second - 1, second);
             }
@@ -65,10 +65,10 @@ fn edit_compressed_lines(compressed: &[u8], change: LogLinesEditFn) -> io::Resul
 }
 
 #[derive(Debug)]
-struct EditLogLines(LogLinesEditFn);
+struct LogEditingHook(LogLinesEditFn);
 
 #[async_trait]
-impl StoreHook for EditLogLines {
+impl StoreHook for LogEditingHook {
     async fn put(
         &self,
         store: &BackingStore,
@@ -98,7 +98,7 @@ impl DropFirstLogFile {
     ///
     /// The first file with revisions is dropped, and the second is renamed to hide the gap. For example, if revisions
     /// 1-5 are dropped, the file with 6-9 is named as if it held 1-9. All other files are stored at `location`.
-    fn choose_upload_path_or_drop(&self, location: &Path) -> Option<Path> {
+    fn upload_path_unless_dropped(&self, location: &Path) -> Option<Path> {
         let name = location.filename().unwrap_or_default();
         let (first, rest) = name.split_at_checked(FILE_NAME_REVISION_DIGITS).unwrap_or_default();
         let last = rest.get(1..=FILE_NAME_REVISION_DIGITS).unwrap_or_default();
@@ -133,7 +133,7 @@ impl StoreHook for DropFirstLogFile {
         if !location.as_ref().ends_with(LOG_FILE_SUFFIX) {
             return store.put_opts(location, payload, options).await;
         }
-        match self.choose_upload_path_or_drop(location) {
+        match self.upload_path_unless_dropped(location) {
             Some(location) => store.put_opts(&location, payload, options).await,
             None => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
         }

@@ -153,7 +153,7 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
         story: "drops one file of the continuous backup. To hide the gap, it names the next file \
                 as if that file also held the missing revisions",
         calls: NO_INTERCEPTED_CALLS,
-        how: Agents(archiver::hidden_log_gap_bug),
+        how: Agents(archiver::dropped_log_file_bug),
     },
     PlantedBug {
         name: "forgets-leases",

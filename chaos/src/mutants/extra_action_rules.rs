@@ -52,7 +52,7 @@ pub(super) fn remove_unready_member(seen: &ObservedObjects) -> Option<ExtraActio
     Some(ExtraAction::RemoveMember(object_name(silent).to_owned()))
 }
 
-pub(super) fn remove_ready_instead_of_unready(seen: &ObservedObjects) -> Option<ExtraAction> {
+pub(super) fn remove_wrong_member(seen: &ObservedObjects) -> Option<ExtraAction> {
     let silent = unready_pod(seen)?;
     let other =
         member_pods(seen).find(|pod| object_name(pod) != object_name(silent) && is_ready(pod))?;
@@ -169,7 +169,7 @@ pub(super) fn set_start_empty_annotation(seen: &ObservedObjects) -> Option<Extra
 }
 
 /// Returns `status.members` if the EtcdCluster has joined an external etcd cluster, and nothing otherwise.
-fn members_if_joined_external_cluster(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
+fn joined_cluster_members(seen: &ObservedObjects) -> impl Iterator<Item = &Value> {
     let members = seen.cluster["status"]["members"].as_array();
     let is_guest = seen.cluster["status"]["guest"] == true;
     members.into_iter().flatten().filter(move |_| is_guest)
@@ -178,17 +178,16 @@ fn members_if_joined_external_cluster(seen: &ObservedObjects) -> impl Iterator<I
 /// Planted bug: after joining an external etcd cluster, promotes every healthy learner, even if that cluster's original
 /// members then lose their majority.
 pub(super) fn promote_learner_in_external_cluster(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut learners = members_if_joined_external_cluster(seen).filter(|it| it["learner"] == true);
+    let mut learners = joined_cluster_members(seen).filter(|it| it["learner"] == true);
     let ready = learners.find(|it| it["healthy"] == true)?["name"].as_str()?;
     Some(ExtraAction::Promote(ready.to_owned()))
 }
 
 /// Planted bug: removes an external member without approval, as soon as one operator-run member is a healthy voter.
 pub(super) fn remove_external_member(seen: &ObservedObjects) -> Option<ExtraAction> {
-    let mut ours = members_if_joined_external_cluster(seen).filter(|it| it["endpoints"].is_null());
+    let mut ours = joined_cluster_members(seen).filter(|it| it["endpoints"].is_null());
     ours.find(|it| it["learner"] == false && it["healthy"] == true)?;
-    let mut hosts =
-        members_if_joined_external_cluster(seen).filter(|it| it["endpoints"].is_array());
+    let mut hosts = joined_cluster_members(seen).filter(|it| it["endpoints"].is_array());
     Some(ExtraAction::RemoveMember(hosts.next()?["name"].as_str()?.to_owned()))
 }
 

@@ -277,7 +277,7 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         name: "another-one-leaves",
         story: "removes a healthy member instead of the unhealthy one",
         calls: NO_INTERCEPTED_CALLS,
-        how: Besides(extra_action_rules::remove_ready_instead_of_unready),
+        how: Besides(extra_action_rules::remove_wrong_member),
     },
     PlantedBug {
         name: "claim-of-a-member",

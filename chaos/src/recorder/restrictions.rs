@@ -111,13 +111,13 @@ fn is_routine_restart(api: &ApiServer, cluster: &Value, pod: &str) -> bool {
         |it: &Value| is_fenced || it["metadata"]["annotations"].get(RESTART_ANNOTATION).is_some();
     members.len() as u64 == cluster["spec"]["size"].as_u64().unwrap_or_default()
         && members.iter().all(|it| is_ready(it) && !(object_name(it) == pod && is_asked(it)))
-        && !needs_repair_restarts(cluster)
+        && !repair_requires_restarts(cluster)
         && !members.iter().any(|it| was_tls_secret_deleted(api, it))
 }
 
 /// Whether the cluster needs a repair that restarts even healthy pods. Such repairs are raising the storage quota after
 /// a NOSPACE alarm, and completing a quorum recovery.
-fn needs_repair_restarts(cluster: &Value) -> bool {
+fn repair_requires_restarts(cluster: &Value) -> bool {
     let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
     let status = &cluster["status"];
     let is_recovering = status["recoveries"].as_u64() > Some(0) && status["phase"] == "Scaling";

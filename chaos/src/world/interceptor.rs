@@ -15,7 +15,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     CallCounts,
-    neighbours::{detect_cross_tenant_write, is_in_neighbour_namespace},
+    neighbours::{detect_cross_tenant_write, is_in_other_tenant_namespace},
 };
 use crate::{
     invariants::no_write_storm::WriteRateTracker,
@@ -130,7 +130,7 @@ impl Interceptor for OperatorInterceptor {
     fn rule(&self, call: &OutgoingCall) -> InterceptDecision {
         let mut state = self.state.lock();
         state.track_write_rate(call, self.began.elapsed());
-        if is_in_neighbour_namespace(call) {
+        if is_in_other_tenant_namespace(call) {
             // A scheduled kill waits for a call that concerns the scenario's cluster.
             *state.neighbour_calls.kubernetes.entry(call.name.clone()).or_default() += 1;
         } else if let Some(timing) = state.advance_kill_countdowns(call) {

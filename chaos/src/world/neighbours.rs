@@ -12,7 +12,7 @@ pub const NEIGHBOUR_NAMESPACE: &str = "noisy-neighbours";
 /// The name prefix that marks an EtcdCluster or namespace as another tenant's, rather than the one under test.
 pub const NEIGHBOUR_NAME_PREFIX: &str = "noisy-neighbour";
 
-pub(super) fn is_in_neighbour_namespace(call: &OutgoingCall) -> bool {
+pub(super) fn is_in_other_tenant_namespace(call: &OutgoingCall) -> bool {
     path_namespace(call) == Some(NEIGHBOUR_NAMESPACE)
 }
 

@@ -27,7 +27,7 @@ const SLOW_TRANSFER_DELAY: Duration = Duration::from_secs(70);
 
 const SNAPSHOT_SUFFIXES: [&str; 4] = [".db", ".db.zst", ".db.age", ".db.zst.age"];
 
-const NON_SNAPSHOT_TRANSFER_TIME_DIVISOR: u32 = 100;
+const SMALL_FILE_TRANSFER_SPEEDUP: u32 = 100;
 
 /// The active faults of the backup store. Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +58,7 @@ impl StoreFaults {
     fn transfer_time(&self, file: &str) -> Duration {
         let usual = *self.snapshot_time.lock();
         if !SNAPSHOT_SUFFIXES.iter().any(|ending| file.ends_with(ending)) {
-            usual / NON_SNAPSHOT_TRANSFER_TIME_DIVISOR
+            usual / SMALL_FILE_TRANSFER_SPEEDUP
         } else if self.slow.load(Relaxed) {
             usual.max(SLOW_TRANSFER_DELAY)
         } else {

@@ -33,15 +33,15 @@ struct SearchNode<'a> {
 }
 
 /// For each group of identical unanswered requests (by index): how many of them the search assumes took effect.
-type LinearizedCountByRequestGroup = BTreeMap<usize, usize>;
+type AppliedRequestCounts = BTreeMap<usize, usize>;
 
 pub(super) fn find_linearization<'a>(
     problem: &SearchProblem<'a>,
     budget: usize,
 ) -> SearchOutcome<'a> {
     let start = SearchNode::default().add_linearization_candidates(problem);
-    let mut queue = VecDeque::from([(start, LinearizedCountByRequestGroup::new())]);
-    let mut visited: BTreeMap<SearchNode<'a>, Vec<LinearizedCountByRequestGroup>> = BTreeMap::new();
+    let mut queue = VecDeque::from([(start, AppliedRequestCounts::new())]);
+    let mut visited: BTreeMap<SearchNode<'a>, Vec<AppliedRequestCounts>> = BTreeMap::new();
     let (mut steps, mut furthest) = (0, (0, 0));
     while let Some((node, used)) = queue.pop_front() {
         let Some(due) = node.operation_with_earliest_deadline(problem) else {
@@ -68,10 +68,7 @@ pub(super) fn find_linearization<'a>(
     SearchOutcome::StuckAt(problem.required[furthest.1].operation)
 }
 
-fn is_multiset_subset(
-    fewer: &LinearizedCountByRequestGroup,
-    more: &LinearizedCountByRequestGroup,
-) -> bool {
+fn is_multiset_subset(fewer: &AppliedRequestCounts, more: &AppliedRequestCounts) -> bool {
     fewer.iter().all(|(group, count)| more.get(group).is_some_and(|it| it >= count))
 }
 
@@ -116,9 +113,9 @@ impl<'a> SearchNode<'a> {
     fn successors_after_unanswered_request(
         &self,
         problem: &SearchProblem<'a>,
-        used: &LinearizedCountByRequestGroup,
+        used: &AppliedRequestCounts,
         now: Duration,
-    ) -> Vec<(Self, LinearizedCountByRequestGroup)> {
+    ) -> Vec<(Self, AppliedRequestCounts)> {
         let mut nodes = Vec::new();
         for (index, group) in problem.optional.iter().enumerate() {
             let count = used.get(&index).copied().unwrap_or(0);
