@@ -126,7 +126,7 @@ where
         let access = RbacAccess::from_request(request.method(), request.uri());
         let record_implied = move |response: &Result<Response<B>, S::Error>| {
             let (Some(access), Ok(response)) = (access, response) else { return };
-            counter.0.lock().accesses.extend(access.extra_access_for_upsert(response.status()));
+            counter.0.lock().accesses.extend(access.implied_create_access(response.status()));
         };
         self.inner.call(request).inspect(record_implied).boxed()
     }

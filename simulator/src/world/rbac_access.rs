@@ -39,7 +39,7 @@ impl RbacAccess {
 
     /// Returns the additional `create` permission that a patch needs when it creates its object. Returns `None` unless
     /// this request is a `patch` that was answered with 201 Created.
-    pub(super) fn extra_access_for_upsert(&self, response_status: StatusCode) -> Option<Self> {
+    pub(super) fn implied_create_access(&self, response_status: StatusCode) -> Option<Self> {
         (self.verb == "patch" && response_status == StatusCode::CREATED)
             .then(|| Self { verb: "create", ..self.clone() })
     }
@@ -104,7 +104,7 @@ mod tests {
     fn an_apply_that_creates_needs_create() {
         let uri = Uri::from_static("/api/v1/namespaces/a/configmaps/b");
         let patch = RbacAccess::from_request(&Method::PATCH, &uri).unwrap();
-        assert_eq!(patch.extra_access_for_upsert(StatusCode::OK), None);
-        assert_eq!(patch.extra_access_for_upsert(StatusCode::CREATED).unwrap().verb, "create");
+        assert_eq!(patch.implied_create_access(StatusCode::OK), None);
+        assert_eq!(patch.implied_create_access(StatusCode::CREATED).unwrap().verb, "create");
     }
 }

@@ -43,7 +43,7 @@ impl Cluster {
         let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_image.insert(image.to_owned(), behavior);
-        runtime.end_containers_due_to_exit(&api);
+        runtime.process_pending_exits(&api);
     }
 
     /// Sets the behavior of all running and future containers of the pod with this name, whatever their images. To
@@ -52,7 +52,7 @@ impl Cluster {
         let api = self.server.api.lock();
         let mut runtime = self.containers.lock();
         runtime.by_pod.insert((namespace.to_owned(), name.to_owned()), behavior);
-        runtime.end_containers_due_to_exit(&api);
+        runtime.process_pending_exits(&api);
     }
 }
 
@@ -94,7 +94,7 @@ pub(super) async fn run_container_exit_loop(
     loop {
         started.notified().await;
         let api = api.lock();
-        runtime.lock().end_containers_due_to_exit(&api);
+        runtime.lock().process_pending_exits(&api);
     }
 }
 
@@ -119,7 +119,7 @@ impl StubContainerRuntime {
         chosen.copied().unwrap_or_default()
     }
 
-    fn end_containers_due_to_exit(&mut self, api: &ApiServer) {
+    fn process_pending_exits(&mut self, api: &ApiServer) {
         let exit_code = |container: &RunningContainer| match self.behavior(container) {
             Behavior::Exit(code) => Some(code),
             Behavior::Hang => None,

@@ -113,14 +113,14 @@ impl Cluster {
     /// Holds back the events of all watches of `resource` until [`Fault::heal`], so that the controller's cache goes
     /// stale. Gets and lists stay current.
     pub fn stall_watches(&self, resource: &str) -> Fault {
-        self.inject(select_all_watch_requests(resource), FaultEffect::Stall)
+        self.inject(all_watches_of(resource), FaultEffect::Stall)
     }
 
     /// Forces the controller to list `resource` again. Open watches end with `410 Expired`, and any stalled events are
     /// lost. A new watch that resumes from an earlier `resourceVersion` gets the same error.
     pub fn expire_watches(&self, resource: &str) -> Fault {
         let revision = self.server.api.lock().revision();
-        self.inject(select_all_watch_requests(resource), FaultEffect::Expire { revision })
+        self.inject(all_watches_of(resource), FaultEffect::Expire { revision })
     }
 
     fn inject(&self, requests: Requests, effect: FaultEffect) -> Fault {
@@ -145,7 +145,7 @@ impl Cluster {
     }
 }
 
-fn select_all_watch_requests(resource: &str) -> Requests {
+fn all_watches_of(resource: &str) -> Requests {
     Requests::new(Verb::Watch, resource).times(usize::MAX)
 }
 

@@ -206,7 +206,7 @@ impl Server {
                 let from = (!has_query_flag(request, "sendInitialEvents")).then_some(watch.cursor);
                 let events = self.faults.apply_to_watch(call, from, self.watch_event_stream(watch));
                 self.watch_response(match caller.controller_process() {
-                    Some(process) => process.clone().silence_when_killed(events),
+                    Some(process) => process.clone().stall_watch_when_killed(events),
                     None => events,
                 })
             }

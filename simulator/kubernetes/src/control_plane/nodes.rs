@@ -34,8 +34,8 @@ impl WorkerOptions {
     /// Returns the clock offset of the `index`-th machine to join the cluster, counting from 0. Successive machines
     /// cycle through `clock_skew` multiplied by 1, -1, 0, 0.5 and -0.5.
     pub(super) fn clock_offset(self, index: usize) -> SignedDuration {
-        const CLOCK_OFFSETS_IN_HALF_SKEWS: [i32; 5] = [2, -2, 0, 1, -1];
-        self.clock_skew * CLOCK_OFFSETS_IN_HALF_SKEWS[index % CLOCK_OFFSETS_IN_HALF_SKEWS.len()] / 2
+        const DOUBLED_SKEW_FACTORS: [i32; 5] = [2, -2, 0, 1, -1];
+        self.clock_skew * DOUBLED_SKEW_FACTORS[index % DOUBLED_SKEW_FACTORS.len()] / 2
     }
 }
 

@@ -57,7 +57,7 @@ impl Controller for DisruptionController {
             cluster.record_event(&budget, "NoPods", "No matching pods found");
         }
         let now = cluster.now();
-        let expected = expected_and_desired_healthy_counts(cluster.api(), &budget, &pods);
+        let expected = budget_pod_counts(cluster.api(), &budget, &pods);
         let (disrupted, again) = unexpired_disrupted_pods(&budget, &pods, now);
         let ready = pods.iter().filter(|pod| pods::is_ready(pod) && !pod.is_terminating());
         let healthy = ready.filter(|pod| !disrupted.contains_key(pod.name())).count();
@@ -81,7 +81,7 @@ fn budget_selects_pod(budget: &Value, pod: &Value) -> bool {
 }
 
 /// Computes the pair (`expectedPods`, `desiredHealthy`) for the status of a PodDisruptionBudget.
-fn expected_and_desired_healthy_counts(
+fn budget_pod_counts(
     api: &ApiServer,
     budget: &Value,
     pods: &[Arc<Value>],

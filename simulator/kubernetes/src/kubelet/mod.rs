@@ -162,7 +162,7 @@ impl Kubelets {
             PodWorkerKey { node: node.to_owned(), pod_uid: change.object.uid().to_owned() };
         let at = now + self.draw.sample_delay(self.timings.kubelet);
         match kubelet.pods.get_mut(&location.pod_uid) {
-            Some(worker) if has_seen_pod_version(worker, change) => return,
+            Some(worker) if worker_has_seen_change(worker, change) => return,
             Some(worker) => {
                 if change.deleted {
                     // The final version of the pod carries the remaining grace period.
@@ -386,7 +386,7 @@ fn find_pod(api: &ApiServer, uid: &str, node: &str) -> Option<Arc<Value>> {
 
 /// Whether `worker` already has the pod at the `resourceVersion` of `change`, for example because the worker made the
 /// change itself.
-fn has_seen_pod_version(worker: &PodWorker, change: &ObjectChange) -> bool {
+fn worker_has_seen_change(worker: &PodWorker, change: &ObjectChange) -> bool {
     !change.deleted
         && worker.pod["metadata"]["resourceVersion"] == change.object["metadata"]["resourceVersion"]
 }

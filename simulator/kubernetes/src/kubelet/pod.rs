@@ -13,7 +13,7 @@ use super::{
     environment::PodAddresses,
     pod_context::PodContext,
     probe::UnsupportedSpec,
-    programless::pod_adapted_to_runtime,
+    programless::simplify_pod_for_stub_runtime,
     status::{self, PodView},
     volumes,
 };
@@ -73,7 +73,10 @@ impl PodWorker {
         let mut worker = Self {
             stage: PodStage::Mounting { failures: 0 },
             stage_at: Some(stage_at),
-            containers: new_container_workers(&pod_adapted_to_runtime(&pod, context.runtime), now),
+            containers: new_container_workers(
+                &simplify_pod_for_stub_runtime(&pod, context.runtime),
+                now,
+            ),
             inits: pod.items("/spec/initContainers").len(),
             volumes: BTreeMap::new(),
             removed: false,
@@ -164,7 +167,7 @@ impl PodWorker {
     }
 
     fn mount_volumes(&mut self, context: &mut PodContext, previous_failures: u32) {
-        let pod = pod_adapted_to_runtime(&self.pod, context.runtime);
+        let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
         match volumes::resolve_volumes(context.cluster.api(), &pod, &self.addresses(context)) {
             Ok(volumes) => {
                 self.volumes = volumes;
@@ -284,7 +287,7 @@ impl PodWorker {
     fn refresh_mounted_files(&mut self, context: &mut PodContext) {
         // If a source is missing, keep the old files; a real kubelet only reports an error.
         let (api, addresses) = (context.cluster.api(), self.addresses(context));
-        let pod = pod_adapted_to_runtime(&self.pod, context.runtime);
+        let pod = simplify_pod_for_stub_runtime(&self.pod, context.runtime);
         let Ok(fresh) = volumes::resolve_volumes(api, &pod, &addresses) else { return };
         if fresh == self.volumes {
             return;

@@ -13,11 +13,11 @@ use crate::runtime::ContainerRuntime;
 const PROBE_KINDS: [ProbeKind; 3] = [ProbeKind::Startup, ProbeKind::Liveness, ProbeKind::Readiness];
 
 /// Volume types that the kubelet replaces with an empty directory if the container runtime is a stub that runs nothing.
-const VOLUME_TYPES_MOUNTED_EMPTY: [&str; 3] = ["emptyDir", "hostPath", "csi"];
+const STUBBED_VOLUME_TYPES: [&str; 3] = ["emptyDir", "hostPath", "csi"];
 
 /// Returns `pod` unchanged, unless `runtime` is a stub that executes no programs. For a stub, returns a copy in which
 /// the features that the simulated kubelet lacks are replaced or removed.
-pub(super) fn pod_adapted_to_runtime(
+pub(super) fn simplify_pod_for_stub_runtime(
     pod: &Arc<Value>,
     runtime: &dyn ContainerRuntime,
 ) -> Arc<Value> {
@@ -35,7 +35,7 @@ pub(super) fn pod_adapted_to_runtime(
     }
     spec_array_items_mut(&mut pod, "containers").for_each(simplify_probes_and_hooks);
     for volume in spec_array_items_mut(&mut pod, "volumes") {
-        if VOLUME_TYPES_MOUNTED_EMPTY.iter().any(|source| volume[source].is_object()) {
+        if STUBBED_VOLUME_TYPES.iter().any(|source| volume[source].is_object()) {
             // Unlike an `emptyDir`, a projected volume supports `subPath`.
             *volume = json!({"name": volume["name"], "projected": {}});
         }

@@ -27,7 +27,7 @@ fn scenario_type_schema(scenario: &Value) -> TypeSchema {
 }
 
 /// Builds the [`Manager`] with which to replay the recorded request `step`. Its timestamp comes from the recording.
-fn manager_for_recorded_step(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
+fn field_manager_for_request(step: &Value, api_version: &str, before: Option<&Value>) -> Manager {
     let text = |name: &str| step[name].as_str().unwrap_or_default().to_owned();
     let operation = if step["op"] == "apply" { "Apply" } else { "Update" };
     let unchanged = before == Some(&step["result"]);
@@ -109,14 +109,13 @@ fn replay_recorded_scenario(scenario: &Value) {
         let expected = step.get("result");
         // The real cluster's controllers may have changed the object between steps.
         before = step.get("before").cloned().or(before);
-        let manager = manager_for_recorded_step(step, api_version, before.as_ref());
+        let manager = field_manager_for_request(step, api_version, before.as_ref());
         if step["op"] == "apply" {
             let force = step["force"] == true;
             let result = apply(before.as_ref(), &step["body"], &manager, force, &schema);
             match (result, expected) {
                 (Ok(found), Some(expected)) => {
-                    let settled =
-                        expected_with_simulated_managed_fields(before.as_ref(), &found, expected);
+                    let settled = replace_managed_fields(before.as_ref(), &found, expected);
                     assert_same_managed_fields(&settled, expected, &step_label);
                     if let Some(structure) = &structure {
                         let mut found = without_server_metadata(&found);
@@ -142,7 +141,13 @@ fn replay_recorded_scenario(scenario: &Value) {
         } else {
             assert_patch_result(before.as_ref(), step, &schema, &step_label);
             if let Some(expected) = expected {
-                assert_tracked_update(before.as_ref(), expected, &manager, &schema, &step_label);
+                assert_managed_fields_after_update(
+                    before.as_ref(),
+                    expected,
+                    &manager,
+                    &schema,
+                    &step_label,
+                );
             }
         }
         before = expected.cloned().or(before);
@@ -151,11 +156,7 @@ fn replay_recorded_scenario(scenario: &Value) {
 
 /// Returns a copy of `expected` whose `managedFields` are taken from `found`. All arguments are versions of one object:
 /// `before` precedes the request, `found` is the simulator's result, and `expected` is the real server's result.
-fn expected_with_simulated_managed_fields(
-    before: Option<&Value>,
-    found: &Value,
-    expected: &Value,
-) -> Value {
+fn replace_managed_fields(before: Option<&Value>, found: &Value, expected: &Value) -> Value {
     let mut settled = expected.clone();
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
@@ -170,7 +171,7 @@ fn assert_same_managed_fields(found: &Value, expected: &Value, step_label: &str)
     assert_json_equal(&entries(found), &entries(expected), step_label);
 }
 
-fn assert_tracked_update(
+fn assert_managed_fields_after_update(
     before: Option<&Value>,
     after: &Value,
     manager: &Manager,

@@ -17,7 +17,7 @@ use super::{in_flight::is_pure_ack, retransmission::RetransmitTimers};
 
 /// Whether `packet` is delivered instantly, which is the case for ACKs without data. Such ACKs are half of all packets,
 /// so skipping their latency saves CPU time. Programs cannot observe ACKs, so their latency does not matter.
-fn has_no_latency(packet: &Packet) -> bool {
+fn is_delivered_instantly(packet: &Packet) -> bool {
     matches!(&packet.payload, Transport::Tcp(segment) if is_pure_ack(segment))
 }
 
@@ -80,7 +80,7 @@ impl Links {
         if let Some(at) = self.retransmission.stalled_until(&packet) {
             return self.schedule_arrival(at, packet);
         }
-        if has_no_latency(&packet) {
+        if is_delivered_instantly(&packet) {
             return self.schedule_arrival(now, packet);
         }
         let extra_latency = self.extra_latency.get(&direction).copied().unwrap_or_default();

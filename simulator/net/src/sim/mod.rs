@@ -281,7 +281,7 @@ impl Net for SimNet {
         self.shared.with_switch(|switch| switch.links.mark_host_up(ip));
         let boot = self.shared.hosts.current_boot_id(host);
         let root = self.shared.hosts.wrap_task(boot, task);
-        let handle = self.shared.tracker.with_boot(boot, || tokio::spawn(root).abort_handle());
+        let handle = self.shared.tracker.run_as_host(boot, || tokio::spawn(root).abort_handle());
         self.shared.hosts.register_task(host, handle);
     }
 

@@ -76,7 +76,7 @@ impl<S> Drop for KernelSocket<S> {
 impl SimNetState {
     /// Waits until the host `boot.host` is running, before a socket is opened on it. Returns `Pending` while the host
     /// is paused. If the host has been killed, stays `Pending` forever.
-    fn poll_may_open_socket(&self, boot: HostBootId, context: &Context<'_>) -> Poll<()> {
+    fn poll_until_host_running(&self, boot: HostBootId, context: &Context<'_>) -> Poll<()> {
         match self.hosts.run_state(boot, context) {
             HostRunState::Open => Poll::Ready(()),
             // Do not return an error for a dead host: a task that outlived the host could retry in a busy loop.
@@ -96,7 +96,7 @@ pub(super) async fn dial(
     let future: DialFuture = Box::pin(TcpStream::connect(to));
     let mut dial = KernelSocket::new(Arc::clone(&shared), kernel, boot, future);
     let stream = poll_fn(|context| {
-        ready!(shared.poll_may_open_socket(boot, context));
+        ready!(shared.poll_until_host_running(boot, context));
         let result = dial.select_kernel_and_get_socket().as_mut().poll(context);
         shared.wake_packet_forwarding();
         result
@@ -112,7 +112,7 @@ pub(super) async fn bind(
     boot: HostBootId,
     port: u16,
 ) -> io::Result<Box<dyn Listener>> {
-    poll_fn(|context| shared.poll_may_open_socket(boot, context)).await;
+    poll_fn(|context| shared.poll_until_host_running(boot, context)).await;
     turmoil_net::set_current(kernel);
     // turmoil-net binds without yielding, so no other task can switch the current kernel in between.
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await.map_err(|error| {

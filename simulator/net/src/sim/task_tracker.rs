@@ -53,7 +53,7 @@ impl TaskTracker {
     }
 
     /// Runs `action`, and records every task that it spawns as belonging to the simulated host identified by `boot`.
-    pub(super) fn with_boot<R>(&self, boot: HostBootId, action: impl FnOnce() -> R) -> R {
+    pub(super) fn run_as_host<R>(&self, boot: HostBootId, action: impl FnOnce() -> R) -> R {
         let outer = self.0.lock().current.replace(boot);
         let result = action();
         self.0.lock().current = outer;

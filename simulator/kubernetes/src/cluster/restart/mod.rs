@@ -182,7 +182,7 @@ impl<'a> RestartCheck<'a> {
             let outcome = tokio::select! {
                 biased;
                 Err(failure) = self.supervise_controller(&cluster, log) => Err(failure),
-                () = log.wait_until_write_attempts_exceed(MAX_WRITES_PER_RUN) => Err(log.never_settled_error()),
+                () = log.wait_until_write_attempts_exceed(MAX_WRITES_PER_RUN) => Err(log.endless_writes_error()),
                 outcome = self.run_steps(&cluster, log, ages) => outcome,
             };
             let requests = cluster.denied_requests();
@@ -254,20 +254,19 @@ impl<'a> RestartCheck<'a> {
 
     async fn wait_until_settled(&self, log: &WriteLog) -> Result<(), RestartFailure> {
         let next_attempt = || log.wait_until_write_attempts_exceed(log.write_attempt_count());
-        let quiet = async {
-            while timeout(self.quiet_period_with_restart_delay(), next_attempt()).await.is_ok() {}
-        };
-        timeout(self.step_timeout(), quiet).await.map_err(|_| log.never_settled_error())
+        let quiet =
+            async { while timeout(self.write_idle_timeout(), next_attempt()).await.is_ok() {} };
+        timeout(self.step_timeout(), quiet).await.map_err(|_| log.endless_writes_error())
     }
 
     /// Returns how long the controller must go without writing to count as finished. Includes [`RESTART_DELAY`], so
     /// that a controller that is waiting to be restarted does not count as finished.
-    fn quiet_period_with_restart_delay(&self) -> Duration {
+    fn write_idle_timeout(&self) -> Duration {
         self.quiet_period.saturating_add(RESTART_DELAY)
     }
 
     fn step_timeout(&self) -> Duration {
-        self.quiet_period_with_restart_delay().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
+        self.write_idle_timeout().saturating_mul(STEP_TIMEOUT_IN_QUIET_PERIODS)
     }
 }
 

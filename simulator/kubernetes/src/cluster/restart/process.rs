@@ -78,7 +78,7 @@ impl WriteLog {
         self.0.borrow().unserved.clone()
     }
 
-    pub(super) fn never_settled_error(&self) -> RestartFailure {
+    pub(super) fn endless_writes_error(&self) -> RestartFailure {
         let writes = &self.0.borrow().attempts;
         let last_writes = writes[writes.len().saturating_sub(MAX_WRITES_SHOWN_IN_ERROR)..].to_vec();
         RestartFailure::NeverSettled { last_writes }
@@ -111,7 +111,7 @@ impl Process {
     }
 
     /// Wraps a watch stream so that it hangs forever once the controller is killed.
-    pub(in crate::cluster) fn silence_when_killed(
+    pub(in crate::cluster) fn stall_watch_when_killed(
         self,
         mut events: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Bytes> {

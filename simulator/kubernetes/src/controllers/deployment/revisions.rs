@@ -21,7 +21,7 @@ pub(super) const DESIRED_REPLICAS_ANNOTATION: &str = "deployment.kubernetes.io/d
 pub(super) const MAX_REPLICAS_ANNOTATION: &str = "deployment.kubernetes.io/max-replicas";
 
 /// The annotations that are not copied from a Deployment to its ReplicaSet.
-const UNCOPIED_ANNOTATIONS: [&str; 5] = [
+const NON_INHERITED_ANNOTATIONS: [&str; 5] = [
     "kubectl.kubernetes.io/last-applied-configuration",
     REVISION_ANNOTATION,
     HISTORY_ANNOTATION,
@@ -78,7 +78,7 @@ impl DeploymentSync<'_, '_> {
     fn copy_settings_to_replica_set(&self, set: &mut Value) {
         let annotations = self.deployment["metadata"]["annotations"].as_object();
         for (key, value) in annotations.into_iter().flatten() {
-            if !UNCOPIED_ANNOTATIONS.contains(&key.as_str()) {
+            if !NON_INHERITED_ANNOTATIONS.contains(&key.as_str()) {
                 set["metadata"]["annotations"][key] = value.clone();
             }
         }

@@ -95,7 +95,7 @@ pub(super) fn lookup_claims(
             !claim.text("/spec/volumeName").is_empty() && claim.text("/status/phase") == "Bound";
         if is_bound {
             bound.push(claim);
-        } else if is_wait_for_first_consumer(cluster, &claim) {
+        } else if uses_delayed_binding(cluster, &claim) {
             unbound.push(claim);
         } else {
             return Err("pod has unbound immediate PersistentVolumeClaims".to_owned());
@@ -104,7 +104,7 @@ pub(super) fn lookup_claims(
     Ok(PodVolumeClaims { unbound, bound })
 }
 
-fn is_wait_for_first_consumer(cluster: &ControllerClient, claim: &Value) -> bool {
+fn uses_delayed_binding(cluster: &ControllerClient, claim: &Value) -> bool {
     let class = claim["spec"]["storageClassName"].as_str().unwrap_or("standard");
     let class = cluster.get(&STORAGE_CLASSES, "", class);
     class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer")

@@ -25,7 +25,7 @@ impl PvcRetentionPolicy {
 }
 
 /// Whether the PVC is owned by a deleted pod that was also named `pod_name`. Such a PVC will be garbage collected.
-pub(super) fn is_owned_by_earlier_pod(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
+pub(super) fn is_owned_by_deleted_pod(claim: &Value, pod_name: &str, pod_uid: &str) -> bool {
     has_stale_owner(claim, POD_KIND, pod_name, pod_uid)
 }
 
@@ -43,7 +43,7 @@ pub(super) fn updated_pvc_owner_references(
 ) -> Option<Vec<Value>> {
     let retention = PvcRetentionPolicy::from_set(set);
     if has_stale_owner(claim, STATEFUL_SET_KIND, set.name(), set.uid())
-        || is_owned_by_earlier_pod(claim, pod_name, pod_uid)
+        || is_owned_by_deleted_pod(claim, pod_name, pod_uid)
     {
         return None;
     }
@@ -151,9 +151,9 @@ mod tests {
             "apiVersion": "v1", "kind": "Pod", "name": "demo-1", "uid": "old", "controller": true,
         }]);
         let claim = claim(earlier);
-        assert!(is_owned_by_earlier_pod(&claim, "demo-1", ""));
-        assert!(is_owned_by_earlier_pod(&claim, "demo-1", "pod-uid"));
-        assert!(!is_owned_by_earlier_pod(&claim, "demo-1", "old"));
+        assert!(is_owned_by_deleted_pod(&claim, "demo-1", ""));
+        assert!(is_owned_by_deleted_pod(&claim, "demo-1", "pod-uid"));
+        assert!(!is_owned_by_deleted_pod(&claim, "demo-1", "old"));
         assert_eq!(corrected_owner_uids(&set("Delete", "Delete"), &claim, true), None);
     }
 

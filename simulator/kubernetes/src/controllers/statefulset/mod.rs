@@ -52,7 +52,7 @@ impl Controller for StatefulSetController {
             .map(|(pod, owner)| ObjectKey::new(pod.namespace(), &owner.name))
             .collect();
         if keys.is_empty() && !change.deleted {
-            keys = sets_selecting_pod(api, &change.object);
+            keys = stateful_sets_selecting_pod(api, &change.object);
         }
         keys.sort();
         keys.dedup();
@@ -69,7 +69,7 @@ impl Controller for StatefulSetController {
 }
 
 /// Returns the StatefulSets whose selector matches an orphaned pod.
-fn sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<ObjectKey> {
+fn stateful_sets_selecting_pod(api: &ApiServer, pod: &Value) -> Vec<ObjectKey> {
     let mut sets = api.list(&STATEFUL_SETS, Some(pod.namespace()));
     sets.retain(|set| selector::selects(&set["spec"]["selector"], &pod["metadata"]["labels"]));
     sets.iter().map(|set| ObjectKey::from_object(set)).collect()
@@ -159,7 +159,7 @@ fn ordinals_with_stale_pvc(
     let has_stale_pvc = |ordinal: &i64| {
         let name = identity::pod_name(set, *ordinal);
         let existing = existing_claims(cluster, set, *ordinal);
-        existing.iter().any(|claim| claims::is_owned_by_earlier_pod(claim, &name, ""))
+        existing.iter().any(|claim| claims::is_owned_by_deleted_pod(claim, &name, ""))
     };
     spec.ordinals().filter(|it| !pods.replicas.contains_key(it)).filter(has_stale_pvc).collect()
 }

@@ -121,12 +121,12 @@ pub(super) fn plan_stateful_set_actions(
         return Vec::new();
     }
     let mut steps = Vec::new();
-    if plan_replicas(spec, pods, stale_pvc_ordinals, now, &mut steps) == ContinueOrWait::Wait {
+    if plan_desired_pods(spec, pods, stale_pvc_ordinals, now, &mut steps) == PlanControlFlow::Wait {
         return steps;
     }
     let condemned = pods.condemned.iter();
     steps.extend(condemned.map(|(ordinal, _)| StatefulSetAction::RetainClaims(*ordinal)));
-    if plan_scale_down(spec, pods, now, &mut steps) == ContinueOrWait::Wait {
+    if plan_scale_down(spec, pods, now, &mut steps) == PlanControlFlow::Wait {
         return steps;
     }
     if spec.rolling {
@@ -137,55 +137,55 @@ pub(super) fn plan_stateful_set_actions(
 
 /// Whether planning may continue with the next pod. An `OrderedReady` StatefulSet handles one pod at a time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ContinueOrWait {
+enum PlanControlFlow {
     Go,
     Wait,
 }
 
-fn plan_replicas(
+fn plan_desired_pods(
     spec: &StatefulSetSpec,
     pods: &StatefulSetPods,
     stale_pvc_ordinals: &BTreeSet<i64>,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> ContinueOrWait {
+) -> PlanControlFlow {
     for ordinal in spec.ordinals() {
         let flow = match pods.replicas.get(&ordinal) {
-            None if stale_pvc_ordinals.contains(&ordinal) => ContinueOrWait::Wait,
+            None if stale_pvc_ordinals.contains(&ordinal) => PlanControlFlow::Wait,
             None => {
                 steps.push(StatefulSetAction::Create(ordinal));
-                ContinueOrWait::Wait
+                PlanControlFlow::Wait
             }
-            Some(pod) => plan_replica(spec, ordinal, pod, now, steps),
+            Some(pod) => plan_existing_pod(spec, ordinal, pod, now, steps),
         };
-        if flow == ContinueOrWait::Wait && spec.ordered {
-            return ContinueOrWait::Wait;
+        if flow == PlanControlFlow::Wait && spec.ordered {
+            return PlanControlFlow::Wait;
         }
     }
-    ContinueOrWait::Go
+    PlanControlFlow::Go
 }
 
-fn plan_replica(
+fn plan_existing_pod(
     spec: &StatefulSetSpec,
     ordinal: i64,
     pod: &Value,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> ContinueOrWait {
+) -> PlanControlFlow {
     if pods::is_finished(pod) {
         if !pod.is_terminating() {
             steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         }
-        return ContinueOrWait::Wait;
+        return PlanControlFlow::Wait;
     }
     if pods::phase(pod) == "Pending" {
         steps.push(StatefulSetAction::EnsureClaims(ordinal));
     }
     if spec.ordered && is_unavailable(pod, spec, now) {
-        return ContinueOrWait::Wait;
+        return PlanControlFlow::Wait;
     }
     steps.push(StatefulSetAction::Repair(ordinal));
-    ContinueOrWait::Go
+    PlanControlFlow::Go
 }
 
 fn plan_scale_down(
@@ -193,12 +193,12 @@ fn plan_scale_down(
     pods: &StatefulSetPods,
     now: Timestamp,
     steps: &mut Vec<StatefulSetAction>,
-) -> ContinueOrWait {
+) -> PlanControlFlow {
     let first_unavailable = first_unavailable_pod_name(spec, pods, now);
     for (_, pod) in &pods.condemned {
         if pod.is_terminating() {
             if spec.ordered {
-                return ContinueOrWait::Wait;
+                return PlanControlFlow::Wait;
             }
             continue;
         }
@@ -206,14 +206,14 @@ fn plan_scale_down(
             pods::is_running_and_ready(pod) && pods::is_available(pod, spec.min_ready, now);
         let blocks = !healthy && first_unavailable != Some(pod.name());
         if spec.ordered && blocks {
-            return ContinueOrWait::Wait;
+            return PlanControlFlow::Wait;
         }
         steps.push(StatefulSetAction::Delete(pod.name().to_owned()));
         if spec.ordered {
-            return ContinueOrWait::Wait;
+            return PlanControlFlow::Wait;
         }
     }
-    ContinueOrWait::Go
+    PlanControlFlow::Go
 }
 
 fn first_unavailable_pod_name<'a>(

@@ -54,12 +54,12 @@ impl FieldDiffBuilder {
         }
         let (old_walk, new_walk) = (traversal_kind(node, old), traversal_kind(node, new));
         let leaf = match (old, new) {
-            (_, None) => self.compare_as_kind(old_walk, old, new, node),
+            (_, None) => self.compare_map_list_or_leaf(old_walk, old, new, node),
             (Some(_), Some(_)) if old_walk != new_walk => {
-                self.compare_as_kind(old_walk, old, new, node);
-                self.compare_as_kind(new_walk, old, new, node)
+                self.compare_map_list_or_leaf(old_walk, old, new, node);
+                self.compare_map_list_or_leaf(new_walk, old, new, node)
             }
-            _ => self.compare_as_kind(new_walk, old, new, node),
+            _ => self.compare_map_list_or_leaf(new_walk, old, new, node),
         };
         if !leaf && old.is_none() {
             self.comparison.added.insert(&self.path);
@@ -71,7 +71,7 @@ impl FieldDiffBuilder {
     /// Records the differences between `old` and `new`. `kind` says whether to treat them as maps, lists or leaves.
     ///
     /// Returns `true` if they were compared as whole values, and `false` if their fields or items were compared.
-    fn compare_as_kind(
+    fn compare_map_list_or_leaf(
         &mut self,
         kind: TraversalKind,
         old: Option<&Value>,

@@ -71,7 +71,7 @@ impl FieldSet {
     }
 
     pub(super) fn intersection(&self, other: &Self) -> Self {
-        self.combine_children_with(other, self.member && other.member, |mine, theirs| {
+        self.combine_subtrees(other, self.member && other.member, |mine, theirs| {
             theirs.map(|theirs| mine.intersection(theirs))
         })
     }
@@ -79,22 +79,21 @@ impl FieldSet {
     /// Returns the paths in this set that are not in `other`. Only exact matches are removed: subtracting `.a` does not
     /// remove `.a.b`.
     pub(super) fn difference(&self, other: &Self) -> Self {
-        self.combine_children_with(other, self.member && !other.member, |mine, theirs| {
+        self.combine_subtrees(other, self.member && !other.member, |mine, theirs| {
             Some(theirs.map_or_else(|| mine.clone(), |theirs| mine.difference(theirs)))
         })
     }
 
     /// Returns the paths in this set that are neither in `other` nor below a path in `other`.
     pub(super) fn recursive_difference(&self, other: &Self) -> Self {
-        self.combine_children_with(other, self.member && !other.member, |mine, theirs| match theirs
-        {
+        self.combine_subtrees(other, self.member && !other.member, |mine, theirs| match theirs {
             None => Some(mine.clone()),
             Some(theirs) if theirs.member => None,
             Some(theirs) => Some(mine.recursive_difference(theirs)),
         })
     }
 
-    fn combine_children_with(
+    fn combine_subtrees(
         &self,
         other: &Self,
         member: bool,

@@ -70,7 +70,7 @@ pub fn apply(
         return Err(ApplyError::ManagedFields);
     }
     type_check::check_types(applied, &schema.root).map_err(ApplyError::Type)?;
-    let empty = zero_object_of_kind(schema, applied);
+    let empty = empty_object_of_kind(schema, applied);
     let ignored = fields_ignored_by_write(manager, schema);
     let me = ManagerId::new(manager, ManagerOperation::Apply);
     let mut managers = live.map(managers::read_managed_fields).unwrap_or_default();
@@ -118,10 +118,10 @@ pub fn track_update(
         // The object has no ownership data; starting now would attribute everything to this manager.
         return result;
     }
-    let empty = zero_object_of_kind(schema, new);
+    let empty = empty_object_of_kind(schema, new);
     let old = old.unwrap_or(&empty);
     update::record_update_ownership(&mut managers, old, &result, manager, schema);
-    update::cap_update_managers(&mut managers);
+    update::merge_oldest_update_entries(&mut managers);
     managers::write_managed_fields(&mut result, &managers);
     result
 }
@@ -188,7 +188,7 @@ fn owners_before_first_apply(
     managers
 }
 
-fn zero_object_of_kind(schema: &TypeSchema, type_meta_source: &Value) -> Value {
+fn empty_object_of_kind(schema: &TypeSchema, type_meta_source: &Value) -> Value {
     let mut empty = schema.zero.clone();
     for name in ["apiVersion", "kind"] {
         if let (Some(value), Some(object)) = (type_meta_source.get(name), empty.as_object_mut()) {

@@ -78,7 +78,7 @@ const MAX_UPDATE_MANAGERS: usize = 10;
 
 /// Merges the oldest `Update` entries in `managedFields` if there are more than `MAX_UPDATE_MANAGERS`. Their fields go
 /// to a manager named `ancient-changes`, which has one entry per API version.
-pub(super) fn cap_update_managers(managers: &mut ManagedFields) {
+pub(super) fn merge_oldest_update_entries(managers: &mut ManagedFields) {
     let mut updaters: Vec<_> = managers
         .iter()
         .filter(|(identity, _)| identity.operation == ManagerOperation::Update)

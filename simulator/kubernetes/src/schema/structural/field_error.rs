@@ -72,7 +72,7 @@ impl FieldError {
     }
 
     /// Creates an `Invalid value` error that shows `value` exactly as given, without JSON quoting.
-    pub(super) fn invalid_raw_value_error(
+    pub(super) fn invalid_unquoted_value_error(
         path: &FieldPath,
         value: String,
         detail: impl Into<String>,

@@ -57,12 +57,12 @@ impl SchemaPath {
     }
 
     /// Creates an `Invalid value` error at this path that shows `value` exactly as given, without JSON quoting.
-    pub(crate) fn invalid_raw_value_error(
+    pub(crate) fn invalid_unquoted_value_error(
         &self,
         value: String,
         detail: impl Into<String>,
     ) -> SchemaError {
-        FieldError::invalid_raw_value_error(&self.0, value, detail).into()
+        FieldError::invalid_unquoted_value_error(&self.0, value, detail).into()
     }
 
     pub(crate) fn required_error(&self, detail: &str) -> SchemaError {

@@ -97,7 +97,8 @@ impl Rule {
         }
         fields::type_check_cel_rule(self.program.expression(), schema, is_object).map_err(
             |detail| {
-                path.child_field("rule").invalid_raw_value_error(format_rule(&self.source), detail)
+                path.child_field("rule")
+                    .invalid_unquoted_value_error(format_rule(&self.source), detail)
             },
         )
     }
@@ -158,7 +159,7 @@ impl Rule {
 
 fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResult<Program> {
     let program = Program::compile(source).map_err(|error| {
-        path.invalid_raw_value_error(format_rule(rule), format!("compilation failed: {error}"))
+        path.invalid_unquoted_value_error(format_rule(rule), format!("compilation failed: {error}"))
     })?;
     let references = program.references();
     let mut called: Vec<&str> = references.functions();
@@ -172,7 +173,7 @@ fn compile_cel_rule(source: &str, rule: &Value, path: &SchemaPath) -> SchemaResu
         }
         Some((name, library::UnavailableCelFunction::Unknown)) => {
             let detail = format!("compilation failed: undeclared reference to '{name}'");
-            Err(path.invalid_raw_value_error(format_rule(rule), detail))
+            Err(path.invalid_unquoted_value_error(format_rule(rule), detail))
         }
     }
 }
