@@ -215,7 +215,8 @@ fn report_agent_exit(code: u8, message: &str) -> ExitCode {
     if std::path::Path::new(TERMINATION_LOG_PATH).exists()
         && let Err(failure) = std::fs::write(TERMINATION_LOG_PATH, message)
     {
-        warn!(error = %failure, "failed to write the agent's result to {TERMINATION_LOG_PATH}");
+        warn!(error = %failure, "failed to write this container's termination message to \
+            {TERMINATION_LOG_PATH}");
     }
     println!("{message}");
     ExitCode::from(code)

@@ -63,19 +63,19 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub recovered_at: Option<Time>,
-    /// Number of quorum recoveries whose leftover volumes have been protected from deletion. These are the volumes of
-    /// the members that a recovery removed.
+    /// Number of quorum recoveries for which the operator has finished retaining the old volumes. A recovery removes
+    /// all members but one, and the operator then protects their volumes from deletion.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
     /// Number of approved quorum recoveries that did not run, because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
-    /// Whether the etcd cluster belongs to external members, as it does after `spec.bootstrap.join`. External members
-    /// are not run by this EtcdCluster. They hold the data too and could continue alone, until the user approves their
-    /// removal.
+    /// Whether this EtcdCluster has joined an existing etcd cluster (`spec.bootstrap.join`) whose original members
+    /// still own it. Those members are not run by this EtcdCluster. Until the user approves their removal, they also
+    /// hold the data and could continue on their own.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
-    /// Facts about the etcd cluster that this cluster has joined.
+    /// Information about the existing etcd cluster that this EtcdCluster joined through `spec.bootstrap.join`.
     #[serde(default, skip_serializing_if = "super::JoinStatus::is_empty")]
     pub join: super::JoinStatus,
     /// Highest committed Raft index known to any member. Set only while quorum is lost. The operator uses this index as
@@ -123,7 +123,7 @@ pub struct PendingApproval {
     /// Value to set the annotation to. If absent, set the annotation to the current time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Why approval is needed, as a condition reason. The status condition with the same `reason` explains the action.
+    /// Machine-readable reason why approval is needed. For details, see the status condition with the same `reason`.
     pub reason: String,
 }
 

@@ -32,9 +32,9 @@ pub struct Storage {
     pub metadata: PodMetadata,
 }
 
-/// Whether volumes are kept or deleted when their cluster is deleted. The policy does not apply to single members.
-/// Removing a member deletes its volume, because the other members have all committed data. A quorum recovery keeps the
-/// volumes of the members that it drops.
+/// Whether volumes are kept or deleted when their cluster is deleted. Regardless of this policy, removing a single
+/// member deletes its volume, because the other members hold all committed data. Members that are removed by a quorum
+/// recovery keep their volumes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum RetentionPolicy {
     /// Volumes are kept after the cluster is deleted. A new cluster does not reuse them automatically.

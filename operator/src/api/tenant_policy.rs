@@ -84,10 +84,10 @@ impl TenantPolicy {
         );
     }
 
-    /// Checks that the policy allows the ServiceAccount with which a restore would read `store`.
+    /// Checks that the policy allows the ServiceAccount that a restore would use to read `store`.
     ///
-    /// The store may come from an EtcdBackup that the policy has never checked. This happens if the EtcdBackup was read
-    /// directly from the API server, or if it completed before restricted mode was turned on.
+    /// This separate check is needed because `store` may come from an unchecked EtcdBackup: one that was read directly
+    /// from the API server, or that completed before restricted mode was turned on.
     pub(crate) fn check_restore_store(&self, store: &Store, namespace: &str) -> Result<(), String> {
         let mut errors = Vec::new();
         if self.restricted {
@@ -153,7 +153,8 @@ impl TenantPolicy {
 
 fn add_violation(errors: &mut Vec<SpecError>, path: &str, setting: &str, advice: &str) {
     let message = format!(
-        "{path} {setting}, which is not allowed because the operator runs in restricted mode: {advice}"
+        "{path} {setting}, which is not allowed because the operator runs in restricted mode. To \
+         fix this, {advice}"
     );
     SpecError::new(path, &message).append_to_capped_list(errors);
 }
@@ -235,7 +236,7 @@ mod tests {
             assert_eq!(enforced(&TenantPolicy::default(), &spec).refused, [], "{spec}");
             let errors = enforced(&restricted(), &spec).refused.join("; ");
             assert!(errors.starts_with(&format!("spec.{field} is")), "{spec}: {errors}");
-            assert!(errors.contains("the operator runs in restricted mode: "), "{errors}");
+            assert!(errors.contains("the operator runs in restricted mode. To fix"), "{errors}");
         }
     }
 

@@ -34,14 +34,13 @@ pub struct TlsOptions {
     pub issuer_ref: Option<IssuerReference>,
 
     /// Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. Any
-    /// such certificate then grants full access, or the permissions of the user in its common name. Defaults to false.
-    /// Existing clusters that already accept these certificates default to true.
+    /// such certificate then grants full access or, with etcd authentication, the access of the user in its common
+    /// name. Defaults to false, except in existing clusters that already accept these certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_issuer_for_clients: Option<bool>,
 
-    /// Whether members accept client certificates signed by the CA in `spec.bootstrap.join.secretRef`, which belongs to
-    /// the etcd cluster that they joined. If unset, these certificates are accepted, and the `CertificatesValid`
-    /// condition mentions this.
+    /// Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
+    /// `spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so.
     #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
     pub trust_joined_ca_for_clients: Option<bool>,
 }
@@ -105,9 +104,8 @@ pub struct TlsStatus {
     /// Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// Expiry time of the server certificate. An overdue client or peer certificate may be reported here instead. A
-    /// certificate is overdue if it was not renewed on time: the operator renews those that it issues four months
-    /// before expiry.
+    /// Expiry time of the server certificate. The operator renews its client and peer certificates four months before
+    /// they expire. If one of those has missed its renewal and expires sooner, its expiry time is shown instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub not_after: Option<Time>,

@@ -20,8 +20,8 @@ struct MinorRelease {
     least: u16,
     /// A description of the known bug that rules out patch releases older than `least`.
     fault: &'static str,
-    /// The minimum patch number needed to upgrade to this minor release. For 3.6 it is 26: members on 3.6 can share a
-    /// cluster only with 3.5.26 or later.
+    /// The lowest patch of the previous minor release that can be upgraded to this one. For 3.6 the value is 26,
+    /// because 3.6 members can share a cluster only with 3.5.26 or later.
     min_previous_patch: u16,
     /// The first patch number with the fix for GHSA-xg4h-6gfc-h4m8. That vulnerability lets a user who may read one key
     /// watch every key that sorts after it.
@@ -87,8 +87,9 @@ pub enum VersionChangeError {
     },
     /// The requested older version cannot run in one cluster with the current version, as a rolling downgrade requires.
     #[error(
-        "cannot downgrade etcd {from} to {to}, because {}.{} releases before {least} cannot run \
-         alongside {from}: set spec.version to {least} or later", least.major, least.minor
+        "cannot downgrade etcd {from} to {to}: the two versions cannot run in one cluster. The \
+         oldest compatible {}.{} release is {least}, so set spec.version to {least} or later",
+        least.major, least.minor
     )]
     TooLateBack {
         from: EtcdVersion,

@@ -37,9 +37,9 @@ pub trait Dial: Send + Sync {
         Box::pin(std::future::ready(Err(unable)))
     }
 
-    /// Sends an HTTP GET to `host:port` and returns the body. The operator uses this method to read a member's metrics,
-    /// which shows that the member is alive even if its client port is down. The default implementation always fails.
-    /// With that default, a member whose client port is down counts as unresponsive.
+    /// Sends an HTTP GET to `host:port` and returns the body. The default implementation always fails.
+    ///
+    /// The operator fetches a member's metrics this way, to tell whether it is alive while its client port is down.
     fn page(
         &self,
         host: &str,
@@ -51,8 +51,8 @@ pub trait Dial: Send + Sync {
         Box::pin(std::future::ready(Err(failed)))
     }
 
-    /// Like [`Self::page`], over a connection on which `tls` has performed its handshake. The operator uses this method
-    /// to check the members of a cluster that it joins. The default implementation always fails.
+    /// Sends an HTTP GET over TLS and returns the body, like [`Self::page`]. The operator uses this method to check the
+    /// members of a cluster that it joins. The default implementation always fails.
     fn page_over_tls(
         &self,
         host: &str,

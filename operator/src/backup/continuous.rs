@@ -47,7 +47,8 @@ pub(super) fn continuous_backup_condition(
             it.why.as_deref().unwrap_or("the log archiver pod has not reported a cause")
         });
         let message = format!(
-            "writes have not been archived since {since}. Reason: {why}{}",
+            "continuous backup has stalled: writes have not been archived since {since}. Reason: \
+             {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));

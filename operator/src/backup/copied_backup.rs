@@ -16,8 +16,8 @@ use crate::{
 /// The label that Velero puts on every object that it restores.
 const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
-/// The furthest that any time zone is behind UTC. The time in a backup's name has no zone, so adding this offset gives
-/// the latest UTC time that the name can mean.
+/// The largest offset by which a time zone is behind UTC. The timestamp in a backup's name has no time zone. Adding
+/// this offset to the timestamp gives an upper bound for the backup's time in UTC.
 const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` is a copy of an earlier cluster's EtcdBackup, as opposed to a request to back up `cluster`.

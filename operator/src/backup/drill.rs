@@ -20,15 +20,15 @@ const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DrillStep {
     Wait,
-    /// Create a single-member cluster from the named backup.
+    /// Start the restore test: create a single-member cluster from the named backup.
     Begin {
         backup: String,
     },
-    /// Delete the drill's temporary cluster.
+    /// Delete the temporary cluster of the restore test.
     CleanUp,
 }
 
-/// Returns the next drill action and the drill status to write.
+/// Returns the next step of the cluster's restore test (drill), and the drill status to write.
 #[must_use]
 pub fn plan_drill(
     backups: &BackupsView,

@@ -42,11 +42,14 @@ pub fn backed_up_condition(
     let invalid = schedules.into_iter().find_map(|(field, text)| {
         let text = text.as_ref()?;
         match text.parse::<Schedule>() {
-            Ok(schedule) => schedule.never_fires().then(|| format!(
-                "spec.backup.{field} {text:?} never fires: choose a day that exists in that month"
-            )),
+            Ok(schedule) => schedule.never_fires().then(|| {
+                format!(
+                    "spec.backup.{field} {text:?} never fires, because the date does not \
+                     exist. Choose a day that exists in the scheduled month"
+                )
+            }),
             Err(_) => Some(format!(
-                "spec.backup.{field} {text:?} is not a valid cron schedule: {}",
+                "spec.backup.{field} {text:?} is not a valid cron schedule. To fix this, {}",
                 describe_cron_error(text)
             )),
         }
@@ -92,7 +95,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let until = backup_stale_time(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing.map_or_else(String::new, |why| {
-        format!(". The latest backup attempt has not completed: {why}")
+        format!(". The latest backup attempt has not completed. Reason: {why}")
     });
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;

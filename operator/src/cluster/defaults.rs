@@ -15,8 +15,8 @@ pub enum EtcdOptionDefaults {
     Lasting,
     /// The same defaults as `Lasting`, plus a limit of 10,000 kept revisions if the compaction mode is `revision`.
     Bounded,
-    /// etcd's own defaults, for a cluster that joined an external etcd cluster. This includes etcd's limit of one
-    /// learner at a time: members with different limits could disagree on the member list.
+    /// etcd's own defaults, used after joining an external etcd cluster. The learner limit also stays at etcd's default
+    /// of one, because members with different limits could disagree on the member list.
     Joined,
 }
 
@@ -64,11 +64,11 @@ impl EtcdOptionDefaults {
     pub fn advice_for_raising_quota(self) -> &'static str {
         match self {
             Self::Etcd | Self::Joined => {
-                "raise spec.options.quotaBackendBytes, if the volumes have room for more"
+                "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size, which determines the quota unless \
-                 spec.options.quotaBackendBytes is set"
+                "raise spec.storage.size to get a larger quota (or raise \
+                 spec.options.quotaBackendBytes, if it is set)"
             }
         }
     }

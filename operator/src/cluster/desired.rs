@@ -23,7 +23,7 @@ pub struct Desired {
     pub size: u32,
     /// The etcd version that every member should run.
     pub version: EtcdVersion,
-    /// Why the operator rejected `spec.version`, if it did. The `version` field above then differs from `spec.version`.
+    /// Why the operator rejected `spec.version`, if it did. In that case, [`Self::version`] differs from the spec.
     pub version_refused: Option<VersionChangeError>,
     /// A message that says which spec fields the operator rejected, and why. For `spec.version`, see `version_refused`.
     pub refused: Option<String>,
@@ -89,8 +89,8 @@ impl Desired {
         self.tls.as_ref().is_none_or(|tls| tls.mode != TlsMode::Required)
     }
 
-    /// Whether the operator could log in if a restored backup had etcd authentication enabled. That requires the
-    /// operator to connect with a client certificate.
+    /// Whether the operator identifies itself to etcd with a client certificate. If not, restoring a backup that has
+    /// etcd authentication enabled would lock the operator out.
     pub(crate) fn can_operator_log_in(&self) -> bool {
         self.requires_client_certificates() || self.has_joined_authentication
     }
@@ -122,7 +122,7 @@ pub struct RestoreSource {
     pub is_file: bool,
     /// Whether the source is a member's data directory, whose WAL is also replayed.
     pub is_data_dir: bool,
-    /// If true, the value `latest` in `backup` means a backup that is named "latest", and not the newest backup.
+    /// Whether `backup` is always a literal name. If false, the value `latest` selects the newest backup.
     pub by_name: bool,
     /// The point-in-time recovery target, or `None` to restore the backup as it is.
     pub to: Option<RestoreTarget>,
@@ -134,15 +134,14 @@ pub struct RestoreSource {
     pub replaces: Option<String>,
     /// `true` if no backup holds the current data, which this restore is about to replace.
     pub unsaved: bool,
-    /// An old data directory that this restore may delete, because its data has been backed up. An earlier restore left
-    /// the directory on the first member's volume.
+    /// The data directory that an earlier restore replaced and left on the first member's volume. Set only if that data
+    /// is backed up, in which case this restore may delete the directory.
     pub backed_up: Option<String>,
-    /// Whether the restored cluster keeps the backup's revision, which a restore test needs to compare hashes. If
-    /// false, the revision jumps ahead. Clients then notice the restore, even if they have seen later revisions than
-    /// the backup's.
+    /// Whether the restored cluster keeps the backup's revision. Restore tests need this to compare hashes. Otherwise
+    /// the revision jumps ahead, so that clients notice the restore even if they have seen later revisions.
     pub exact: bool,
-    /// Whether to test continuous backup. If true, the data of `backup` is rebuilt from the previous full backup plus
-    /// the writes archived since then.
+    /// Whether this restore tests continuous backup. If true, it tries to rebuild the data of `backup` from the
+    /// previous full backup and the writes archived since then.
     pub through_log: bool,
     /// Whether any file that the restore reads may be encrypted. This includes archived writes that are replayed.
     pub is_encrypted: bool,
@@ -162,8 +161,8 @@ pub struct DesiredTls {
     pub secret: Option<String>,
     /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
-    /// A warning for the user, set if the spec makes client certificates optional but the operator still requires them.
-    /// The operator holds that change back because it would lock out the EtcdUsers.
+    /// A warning that the operator still requires client certificates, although the spec no longer does. The operator
+    /// does this when dropping the requirement would lock out the EtcdUsers.
     pub kept: Option<String>,
 }
 

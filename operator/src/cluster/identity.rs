@@ -41,8 +41,7 @@ pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// EtcdCluster annotation with which the user approves removing members that the operator does not manage. The value
-/// holds their member IDs. Two clusters can have the same member IDs, so the value also holds the first segment of the
-/// EtcdCluster's UID.
+/// holds their member IDs and a prefix of the EtcdCluster's UID, because member IDs can repeat across clusters.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
 /// EtcdCluster annotation that lets EtcdClusters of other namespaces join this cluster (`spec.bootstrap.join`). The
@@ -76,7 +75,8 @@ pub struct ClusterIdentity {
     pub domain: String,
     /// Whether peer URLs use TLS. This affects member IDs, which etcd derives from the initial peer URLs.
     pub secure_peers: bool,
-    /// The volume name of an earlier cluster whose PVCs this cluster adopted. If `None`, the name comes from the UID.
+    /// Overrides the name of the data volume, which is normally derived from the UID. Set if this cluster adopted the
+    /// PVCs of an earlier cluster, because the PVC names contain that cluster's volume name.
     pub volumes: Option<String>,
 }
 

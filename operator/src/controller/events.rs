@@ -108,7 +108,8 @@ fn removed_field_message(field: &str) -> String {
     let place = if POD_TEMPLATE_FIELDS.contains(&top) {
         format!("set it in spec.podTemplate.{top} of the EtcdCluster")
     } else {
-        "set it in spec.podTemplate.spec of the EtcdCluster, which accepts only some pod fields"
+        "set it in spec.podTemplate.spec of the EtcdCluster (not all pod fields are supported \
+         there)"
             .to_owned()
     };
     format!(

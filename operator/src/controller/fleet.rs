@@ -27,8 +27,8 @@ use crate::{
 const BACKUP_START_JITTER_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_START_JITTER: Duration = Duration::from_secs(600);
 
-/// The longest gap between a member's last response and the creation of its new pod that still suggests a restart. With
-/// a longer gap, the operator assumes that the member is down for another reason.
+/// Used to tell whether a member is down because of a restart. The restart counts as the cause if the member stopped
+/// responding within this time of its new pod's creation.
 const RESTART_ATTRIBUTION_WINDOW: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
@@ -118,8 +118,8 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Records the outcome of a member restart that follows an operator upgrade. If the restart was blocked, for
-    /// example by a PDB or a webhook, frees the newly reserved rollout slot for another cluster.
+    /// Records the outcome of a member restart after an operator upgrade. Only a few clusters may restart at once. So
+    /// if a PDB or webhook blocked the restart, a cluster that has just got its turn gives it up again.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         // The cluster keeps its slot while the member is leaving the client Service.
@@ -147,7 +147,7 @@ impl ReconcileRound<'_> {
         });
     }
 
-    /// Returns the time until the next scheduled backup starts. `None` if there is none, or if one waits for a slot.
+    /// Returns the time until the next scheduled backup starts. `None` if none is scheduled, or one is already queued.
     pub(super) fn time_until_scheduled_backup(&self, observed: &Observed) -> Option<Duration> {
         let (backups, now) = (observed.backups.as_ref()?, self.context.backend.clock.now());
         let due = due_backup(&self.desired.identity.name, backups, now).map(|it| it.time);

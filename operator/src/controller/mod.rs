@@ -65,9 +65,9 @@ pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub domain: String,
-    /// The maximum interval between reconciles of a healthy cluster. Some quorum losses, such as frozen etcd processes,
-    /// cause no Kubernetes event. With the default interval, these are detected within 15 s. The interval grows
-    /// beyond this value if the operator manages hundreds of clusters.
+    /// The interval between periodic reconciles of a healthy cluster. It is extended if there are hundreds of clusters.
+    /// These reconciles detect failures that cause no Kubernetes event, such as frozen etcd processes. With the default
+    /// interval, detection takes at most 15 s.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,

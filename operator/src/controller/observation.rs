@@ -111,9 +111,8 @@ impl ReconcileRound<'_> {
         observed
     }
 
-    /// Returns `observed` if it is fit for planning. It is unfit if it relied on a stale pod cache, or on wrong
-    /// assumptions about the members, such as their DNS domain. In that case, saves the corrected pods or assumptions
-    /// for the next round and returns `None`.
+    /// Returns `observed`, or `None` if the cluster must be observed again. That is needed if the pod cache was stale,
+    /// or if an assumed member setting (such as the DNS domain) was wrong. Saves the correct values for the retry.
     async fn discard_outdated_observation(
         &mut self,
         observed: Observed,

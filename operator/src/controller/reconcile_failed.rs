@@ -20,8 +20,8 @@ pub enum ReconcileFailed {
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(
-        "planner bug: the safety audit rejected the plan, because {0}. The operator did not run \
-         the plan. Please report this bug"
+        "planner bug: the operator's planned changes failed a safety check and were not applied. \
+         The check found that {0}. Please report this bug"
     )]
     Unsound(AuditFinding),
     /// The Lease was lost, so another operator may already be acting.
@@ -30,14 +30,14 @@ pub enum ReconcileFailed {
     /// Reading an uncached object from the API server failed.
     #[error("failed to read the cluster's objects")]
     Objects(#[source] kube::Error),
-    /// A Kubernetes API request about the cluster's backups failed. No longer returned: the status reports such errors.
+    /// A Kubernetes API request about backups failed. This variant is unused: such errors now appear in the status.
     #[error("failed to reconcile the cluster's backups")]
     Backup(#[source] kube::Error),
     #[error("failed to reconcile the cluster's certificates")]
     Certificates(#[source] kube::Error),
     #[error("failed to reconcile the cluster's users")]
     User(#[source] kube::Error),
-    /// The named object was changed concurrently, by another operator or by garbage collection.
+    /// A write failed because another operator or the garbage collector changed the object. Holds the object's name.
     #[error("failed to write {0}: the object or its EtcdCluster was modified concurrently")]
     ChangedMeanwhile(String),
     #[error("failed to write the status")]

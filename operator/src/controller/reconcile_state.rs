@@ -1,4 +1,4 @@
-//! The state of one reconcile: the part that lasts across rounds, and the part that each round rebuilds.
+//! The state of one reconcile, which consists of one or more observe-plan-execute rounds.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ pub(super) struct ReconcileState {
     pub(super) certificates: Option<Arc<Certificates>>,
     /// The status as last stored in Kubernetes.
     pub(super) written: EtcdClusterStatus,
-    /// Pods read from the API server, for the next round to use if the cache was stale.
+    /// Pods read directly from the API server because the cache was stale. The next observation uses them instead.
     pub(super) pods: Option<BTreeMap<u32, PodView>>,
     pub(super) done: Option<Action>,
     /// The time at which this reconcile first found no quorum. `None` while a quorum responds.

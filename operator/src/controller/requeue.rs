@@ -29,7 +29,7 @@ const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 /// the scheduled time. Without a minimum, the operator would then requeue in a busy loop.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
-/// The maximum requeue delay while no member responds. Each attempt occupies a reconcile slot for seconds.
+/// The maximum requeue delay while no member responds. It is long because each such reconcile blocks for seconds.
 const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 
 /// Whether every query to etcd failed, including any query to the cluster in `spec.bootstrap.join`. Returns `false` if

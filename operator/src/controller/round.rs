@@ -190,8 +190,8 @@ impl ReconcileRound<'_> {
             match executor.execute_seed_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
-                    warn!(error = %failed, "failed to clean up a seed pod (a pod that creates a member's \
-                         first data directory)")
+                    warn!(error = %failed, "failed to delete the temporary pod that initialized a \
+                        member's data directory")
                 }
                 done => done?,
             }

@@ -33,12 +33,12 @@ pub(super) struct CrdCompatibility {
 }
 
 impl CrdCompatibility {
-    /// Whether a recent rejection showed that the installed CRD is from the operator's first release.
+    /// Whether the installed CRD is from the operator's first release, judging by a recently rejected status write.
     pub(super) fn is_first_release_crd(&self) -> bool {
         self.post_first_release_fields.is_recent()
     }
 
-    /// Returns `status` without its newest fields, to retry after an outdated CRD rejected it. Records the rejection.
+    /// Handles a status write that an outdated CRD rejected. Returns `status` without its newest fields, for the retry.
     fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         if !status.join.is_empty() {
             // `join` is rarely set. Recording this rejection would strip supported fields from every cluster.
@@ -97,8 +97,8 @@ pub(super) fn drop_fields_unknown_to_crd(
 
 pub(super) const UNKNOWN_FIELD_ERROR_TEXT: &str = "field not declared in schema";
 
-/// Writes `status`, which was computed from `previous`. Fails with a conflict if the API server has another status than
-/// `previous`, because the write would then erase newer facts, such as the cluster ID.
+/// Replaces the status `previous` with `status`. Fails with a conflict if the status on the API server is no longer
+/// `previous`, because the write could erase newer values such as the cluster ID.
 pub(super) async fn apply_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,

@@ -89,18 +89,18 @@ impl fmt::Display for ExitCause {
                 "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
             }
             Self::DiskFull => {
-                "its volume is full, its data is there and has not been lost. \
-                To give the member more space, raise spec.storage.size"
+                "its volume is full, its data is there, and nothing has been lost. To give the \
+                 member more space, raise spec.storage.size"
             }
             Self::LeftBehind => {
                 "the cluster already runs a later minor release of etcd than this member. To fix \
                  this, set spec.version to the cluster's minor release"
             }
             Self::Parted => {
-                "its Raft log has diverged from another member's, as happens when a volume is \
-                 restored from an older snapshot. Do not delete either member's volume: each may \
-                 hold data that the other lacks. Reattach the original volume, or restore from a \
-                 backup"
+                "its Raft log has diverged from another member's. This can happen when a volume \
+                 is restored from an older snapshot. Do not delete either member's volume: each \
+                 may hold data that the other lacks. Reattach the original volume, or restore \
+                 from a backup"
             }
             Self::NoAccess => {
                 "it cannot access its volume (permission denied). Make the volume writable for \

@@ -17,23 +17,14 @@ pub const LOGIN_REQUIRED_MESSAGE: &str =
 #[derive(Debug, thiserror::Error)]
 pub enum EtcdCallError {
     /// etcd rejected a membership change because a voter is down or has been connected for less than five seconds.
-    #[error(
-        "etcd rejected the change for now, because a voter is down or started less than 5 s \
-        ago"
-    )]
+    #[error("etcd rejected the change for now (a voter is down, or started less than 5 s ago)")]
     UnhealthyCluster,
-    #[error(
-        "etcd rejected the change, because the cluster already has the maximum number of \
-        learners"
-    )]
+    #[error("etcd rejected the change (the cluster already has the maximum number of learners)")]
     TooManyLearners,
     /// etcd rejected a membership change because one of the voters has never started.
-    #[error("etcd rejected the change, because a member has not started yet")]
+    #[error("etcd rejected the change (a member has not started yet)")]
     NotEnoughStarted,
-    #[error(
-        "etcd rejected the promotion for now, because the learner is not in sync with the \
-        leader"
-    )]
+    #[error("etcd rejected the promotion for now (the learner is not in sync with the leader)")]
     LearnerNotReady,
     #[error("the member is already a voter")]
     NotALearner,
@@ -54,8 +45,8 @@ pub enum EtcdCallError {
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error(
-        "etcd had no stable leader or did not finish within {0:?}, so the outcome of the \
-     request is unknown"
+        "etcd had no stable leader or did not answer within {0:?}. The outcome of the request is \
+         unknown"
     )]
     Undecided(Duration),
     #[error("the member cannot be reached")]

@@ -121,7 +121,6 @@ impl MemberStatusResponse {
         self.members_with_alarm("alarm:NOSPACE")
     }
 
-    /// Returns the reported alarms and errors with whitespace removed.
     fn errors_without_whitespace(&self) -> impl Iterator<Item = String> + '_ {
         self.errors.iter().map(|error| error.split_whitespace().collect())
     }
@@ -155,10 +154,10 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started. This is true in two cases:
-    /// - It has published client URLs. A name alone proves nothing, because initial members have one before they start.
-    /// - It is a voter without a name. It must have run to be promoted from learner, but etcd lost the request that
-    ///   publishes its name and URLs.
+    /// Whether the member has ever started, which its published client URLs show. Having a name is not enough, because
+    /// initial members are named before they start.
+    ///
+    /// A nameless voter also counts. It ran and was promoted, but etcd lost the request to publish its name and URLs.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())
@@ -410,8 +409,8 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
         return Ok(());
     }
     let message = format!(
-        "the member list exceeds the operator's limits (at most {MAX_LISTED_MEMBERS} members, and \
-         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_ENTRY_BYTES} bytes per member)"
+        "the member list exceeds the operator's limits ({MAX_LISTED_MEMBERS} members, \
+         {MAX_URLS_PER_MEMBER} URLs per member, {MAX_MEMBER_ENTRY_BYTES} bytes per member)"
     );
     Err(EtcdCallError::ResponseTooLarge(message))
 }

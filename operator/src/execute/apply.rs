@@ -44,8 +44,8 @@ use crate::{
     },
 };
 
-/// The source of the member list that is written into the Kubernetes objects. The source is etcd if its member list is
-/// known, and otherwise the ConfigMap that the operator last wrote.
+/// Says where the member list for the cluster's Kubernetes objects comes from. It normally comes from etcd. If etcd
+/// cannot provide it, it comes from the ConfigMap that the operator last wrote.
 struct MembershipSource<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
@@ -223,12 +223,11 @@ impl Executor<'_> {
         deleted.await.map(|it| it.is_ok())
     }
 
-    /// Whether the member list that is about to be written to Kubernetes is up to date. A list read from etcd always
-    /// is. A list from the cached ConfigMap is up to date only if the API server has the same version of that
-    /// ConfigMap.
+    /// Whether the member list in `membership` is up to date. Always true for a list read from etcd. For a list from
+    /// the cached ConfigMap, checks that the API server has the same version of the ConfigMap.
     ///
-    /// A stale ConfigMap may date from before bootstrap. Applying it would let a member that lost its data bootstrap an
-    /// empty cluster. A stale ConfigMap may also list removed members, which would then get pods again.
+    /// Writing an outdated list is dangerous. A list from before bootstrap would let a member that lost its data
+    /// bootstrap an empty cluster. A list with removed members would give them pods again.
     async fn is_member_list_current(
         &self,
         membership: &MembershipSource<'_>,
@@ -370,8 +369,8 @@ impl Executor<'_> {
         Ok(())
     }
 
-    /// Creates a PVC unless it exists, and returns `true` if it was created. Pass `class` to use the StorageClass of
-    /// the existing PVCs instead of the one in the spec. `Some(&None)` leaves the StorageClass unset.
+    /// Creates a PVC unless it exists, and returns `true` if it was created. If `class` is `Some`, it overrides the
+    /// spec's StorageClass. `Some(&None)` creates the PVC without a `storageClassName`.
     pub(super) async fn create_pvc(
         &self,
         name: String,

@@ -61,8 +61,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Labels the target member's pod as not serving, so that the client Service drops it. Patches at most one pod per
-    /// call, and defers the action until the cache shows the right label on every pod.
+    /// Takes a member out of the client Service by labelling its pod as not serving. First labels any other unlabelled
+    /// pods as serving. Each call patches at most one pod, so the caller must retry until all labels are right.
     async fn update_serving_labels(
         &self,
         ordinal_to_drain: u32,

@@ -18,8 +18,8 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
-/// Default field values that the API server adds, and that therefore are not manual edits. The list need not be
-/// complete: before removing any other field, the operator checks with a dry run whether it is a default.
+/// Default field values that the API server adds. The operator must not mistake them for manual edits and remove them.
+/// The list need not be complete, because a dry run detects any other default.
 const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -46,8 +46,8 @@ fn pod_spec_or_service_ports(object: &Value) -> Value {
 }
 
 impl Executor<'_> {
-    /// Removes the fields and list items that someone added to `live` by hand. Returns `true` if no write is needed.
-    /// For example, nothing was added, or the additions come from a webhook that would only add them again.
+    /// Removes the fields and list items that someone added to `live` by hand, and keeps those that a webhook added.
+    /// Returns `true` if no write was needed.
     pub(super) async fn remove_manual_additions<K: NamespacedResource>(
         &self,
         live: &K,

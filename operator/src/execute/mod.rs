@@ -154,10 +154,10 @@ impl Executor<'_> {
         })
     }
 
-    /// Checks the action's preconditions, then takes any member that it will stop out of the client Service.
+    /// Checks the action's preconditions. If the action stops a member, then takes that member out of the client
+    /// Service (drains it).
     ///
-    /// The action is deferred while the member drains, and each retry checks the preconditions again. Once the member
-    /// is drained, no further request delays the action after the check.
+    /// Draining takes several retries. Each retry repeats the check, so the last one is immediately before the action.
     async fn check_preconditions_and_drain(
         &self,
         action: &Action,
@@ -262,7 +262,9 @@ impl Executor<'_> {
                     return Ok(client);
                 }
                 Ok(_) => {
-                    last = "an external member did not confirm the expected member list".to_owned();
+                    last = "an external member (not run by this operator) returned an unexpected \
+                        member list, or none"
+                        .to_owned();
                 }
                 Err(why) => last = why,
             }
@@ -275,9 +277,8 @@ impl Executor<'_> {
     }
 }
 
-/// Whether `member` reports the same member list that the plan was based on. This guards against changing the wrong
-/// cluster: the URL of an external member could lead to any etcd cluster, even one that the operator may not join or
-/// whose quorum it has not checked.
+/// Whether `member` reports the same member list that the plan was based on. The URL of an external member could point
+/// to a different etcd cluster. This check keeps the operator from changing a cluster that it has not verified.
 async fn has_expected_member_list(member: &MemberClient, observed: &Observed) -> bool {
     let peers = |members: &[Member]| -> BTreeMap<u64, Vec<String>> {
         members.iter().map(|it| (it.id, it.peer_urls.clone())).collect()

@@ -45,15 +45,15 @@ pub enum DeferReason {
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume now, but the node or zone that holds the volume may come \
-         back. If you know that the volume is permanently lost, run `kubectl delete pvc {claim}` \
-         and `kubectl delete pod {pod}` to replace the member"
+        "no node can mount the volume now. The volume's node or zone may still come back. If you \
+         know that the volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl \
+         delete pod {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
-        "node {0} is cordoned, so a new pod might not be scheduled. The member keeps running until \
-         the node is uncordoned or drained"
+        "node {0} is cordoned. A replacement pod might not be scheduled, so the member keeps \
+         running until the node is uncordoned or drained"
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.
@@ -115,8 +115,8 @@ impl WriteFailed {
         })
     }
 
-    /// Returns `(request description, API server message)`, or `None` if the failure is transient. Only these failures
-    /// are transient: no response, a conflict (409), and overload (429, 503, 504). An unavailable webhook is not.
+    /// Returns `(request description, API server message)`, or `None` for a transient failure: no response, a conflict
+    /// (409) or overload (429, 503, 504). An unavailable webhook does not count as transient.
     pub(crate) fn describe_if_not_transient(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {

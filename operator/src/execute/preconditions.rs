@@ -144,10 +144,10 @@ impl Executor<'_> {
 
     /// Confirms with the API server that a member's data is really lost, and that its pod and PVC were not replaced.
     ///
-    /// Two kinds of evidence for the loss need an extra check:
-    /// - If the evidence is etcd's termination message, the pod must be unchanged. Otherwise etcd may be running again.
-    /// - If the scheduler reports an unreachable volume, the PV and the nodes must show that the volume is gone. The
-    ///   scheduler reports the same for a lost node as for a zone that temporarily has no node.
+    /// If etcd reported the loss when it exited, the pod must be unchanged, or else etcd may be running again.
+    ///
+    /// If the scheduler reported an unreachable volume, the PV and the nodes must confirm that the volume is gone. The
+    /// scheduler cannot tell a lost node from a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
@@ -244,9 +244,9 @@ impl Executor<'_> {
         live.ok().flatten().is_some_and(|live| has_uid_and_is_not_terminating(&live, &seen.uid))
     }
 
-    /// Asks the API server whether the member's PVC is still missing, terminating or unbound. If the user has recreated
-    /// the PVC, for example from a snapshot, returns `false`. Also adds the operator's labels to such a PVC, because
-    /// the cache holds only labelled objects.
+    /// Whether the member's PVC is missing, terminating or unbound, according to the API server.
+    ///
+    /// If the user has recreated the PVC, such as from a snapshot, labels it for the cache and returns `false`.
     async fn lacks_usable_pvc(
         &self,
         ordinal: u32,

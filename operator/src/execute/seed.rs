@@ -20,8 +20,8 @@ use crate::{
     },
 };
 
-/// Grace period for deleting a seed pod. It is not 0, because kubelet 1.34 without `cgroupsPerQOS` can panic when a pod
-/// that has just started is force-deleted.
+/// Grace period for deleting a seed pod, which initializes a member's volume. It is not 0, because kubelet 1.34 without
+/// `cgroupsPerQOS` can panic when a pod that has just started is force-deleted.
 const SEED_POD_GRACE_PERIOD_SECS: u32 = 1;
 
 impl Executor<'_> {

@@ -48,9 +48,9 @@ impl Executor<'_> {
         .await
     }
 
-    /// Preserves a member's data. First sets the PV's reclaim policy to `Retain`, then annotates the PVC as retained.
-    /// The annotation comes last because it allows the PVC to be deleted. A namespace-scoped operator cannot patch PVs,
-    /// so it skips the first step.
+    /// Protects a member's data before its PVC is deleted. First sets the PV's reclaim policy to `Retain`, unless the
+    /// operator lacks permission (as when it is namespace-scoped). Only then annotates the PVC as retained, because the
+    /// planner treats that annotation as permission to delete the PVC.
     pub(super) async fn retain_volume(
         &self,
         ordinal: u32,

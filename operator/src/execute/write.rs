@@ -64,8 +64,8 @@ pub(super) async fn delete_with_grace_period<K: NamespacedResource>(
     }
 }
 
-/// Applies `status` to the object `name`. Returns `None` if the object is gone. Put a `resourceVersion` in `metadata`:
-/// the API server ignores the UID in a status write, and could otherwise update a new object with the same name.
+/// Applies `status` to the object `name`. Returns `None` if the object is gone. `metadata` needs a `resourceVersion` to
+/// protect a recreated object of the same name, because the API server ignores the UID in a status write.
 pub(crate) async fn write_status<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,

@@ -337,8 +337,8 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
     if !checks.is_empty() {
         notes.push(format!(
-            "this command does not check the next step's preconditions. Before taking the step, \
-             the operator confirms that {}",
+            "before taking the next step, the operator confirms that {}. This command does not \
+             run that check",
             checks.join(", and that ")
         ));
     }
@@ -357,15 +357,14 @@ fn describe_skipped_checks(
     let notes = [
         (
             is_one_corrupt,
-            "etcd has raised a CORRUPT alarm: a member's data differs from the others'. This \
-             command does not find out which member, because that would require every member to \
-             hash all its keys",
+            "etcd has raised a CORRUPT alarm: the members' data differs. This command does not \
+             identify the corrupt member, because every member would have to hash all its keys",
         ),
         (
             is_outdated,
             "an operator upgrade changed the pod template, so the members need a restart. The \
-             operator restarts only a few clusters at a time, and this command cannot tell whether \
-             this cluster has to wait for others to finish",
+             operator restarts only a few clusters at a time, so this cluster may have to wait \
+             for its turn",
         ),
         (
             lacks_certificates(desired),

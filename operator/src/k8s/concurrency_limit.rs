@@ -23,7 +23,7 @@ const MAX_REQUESTS_PER_NAMESPACE: usize = MAX_CONCURRENT_REQUESTS / 2;
 #[derive(Debug)]
 struct RequestSemaphores {
     all: Semaphore,
-    /// The permits of each namespace with a request in progress.
+    /// A semaphore for each namespace that has a request in progress. It limits that namespace's concurrent requests.
     by_namespace: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 

@@ -6,8 +6,8 @@ use kube::core::{Expression, Selector};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a label requirement. Write KEY=VALUE, KEY!=VALUE, KEY, !KEY, KEY in (A,B) or \
-     KEY notin (A,B). Separate requirements with commas"
+    "{0:?} is not a valid label selector. Write `KEY=VALUE`, `KEY!=VALUE`, `KEY`, `!KEY`, `KEY in \
+     (A,B)` or `KEY notin (A,B)`. Separate several requirements with commas"
 )]
 pub struct InvalidSelector(String);
 

@@ -144,7 +144,7 @@ impl StringScanner {
     }
 }
 
-/// A JSON value that the filter buffers until it ends, because only then is it known to be within the limits.
+/// A spec or `managedFields` value that is being read. It is buffered until its end, when its size is known.
 #[derive(Default)]
 struct BufferedJsonValue {
     is_spec: bool,
@@ -180,7 +180,7 @@ impl BufferedJsonValue {
     }
 }
 
-/// Filters one response: an object, a list, or a stream of watch events.
+/// Removes oversized specs from one API response: an object, a list, or a stream of watch events.
 #[derive(Default)]
 struct SpecFilter {
     strings: StringScanner,

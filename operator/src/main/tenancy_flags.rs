@@ -53,8 +53,8 @@ pub(crate) struct TenancyFlags {
     /// Number of clusters that may restart members at the same time after an operator upgrade. Defaults to 4.
     #[arg(long, env = "ROLLOUT_WIDTH", value_parser = parse_count)]
     rollout_width: Option<usize>,
-    /// Number of failed clusters at which the restarts after an operator upgrade stop. A cluster counts as failed if a
-    /// restarted member is not ready within five minutes. Defaults to 1.
+    /// After an operator upgrade, stop restarting members once this many clusters have failed. A cluster counts as
+    /// failed if a restarted member is not ready within five minutes. Defaults to 1.
     #[arg(long, env = "ROLLOUT_MAX_FAILURES", value_parser = parse_count)]
     rollout_max_failures: Option<usize>,
     /// Number of scheduled backups that may run at the same time. One namespace gets at most a quarter. Defaults to 64.
@@ -155,7 +155,8 @@ fn parse_join_target(text: &str) -> Result<String, &'static str> {
     parse_flag_list_entry(
         text,
         is_valid,
-        "expected HOST or *.SUFFIX, without a scheme, port or prefix length",
+        "expected HOST or *.SUFFIX, such as etcd.example.org or *.example.org. URLs, ports and \
+         CIDR ranges are not allowed",
     )
 }
 

@@ -120,7 +120,8 @@ impl CrdMonitor {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
                 "the CustomResourceDefinition {name} was deleted, which also deletes all \
-                 resources of that kind. Volumes with the retentionPolicy Retain are kept"
+                 resources of that kind. A cluster's volumes are kept if its retentionPolicy is \
+                 Retain"
             ),
             CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(

@@ -27,10 +27,10 @@ pub(super) struct RecentWrites {
     objects: BTreeMap<String, AppliedObject>,
     /// Outdated `resourceVersion`s, each with the time when it was recorded. Keyed by object, as `KIND NAME`.
     superseded: BTreeMap<String, (String, Instant)>,
-    /// Hash of the inputs of the last drift check that found no drift. The check compares the live objects with the
-    /// desired ones, and is most of an idle reconcile's cost. It is skipped while this hash is unchanged.
+    /// Hash of the desired and live objects from the last time that they matched. While the hash stays the same, the
+    /// operator skips comparing them. That comparison is the most expensive part of an idle reconcile.
     unchanged: Option<u64>,
-    /// Hashes of the pod specs and port lists that a mutating webhook is known to extend. The key is `KIND NAME`.
+    /// Hash of each object's pod spec or port list, including what a mutating webhook added. Keyed by `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
 }
 

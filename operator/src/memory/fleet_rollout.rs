@@ -25,7 +25,7 @@ use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// Time that a restarted member has to become healthy before the restart counts as failed. It normally takes seconds.
 const RESTARTED_MEMBER_RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a cluster may hold a rollout slot without restarting a member. After that, another cluster may take it.
+/// How long a cluster keeps its turn to restart members if it restarts none. Another cluster may then take its place.
 const ROLLOUT_SLOT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limits on the restarts that follow an upgrade of the operator.
@@ -52,11 +52,10 @@ pub(crate) struct RestartedMember {
 
 struct RolloutSlot {
     restarted: Option<RestartedMember>,
-    /// When the cluster took this slot, or when a member restart last began or ended. The timeouts count from this
-    /// time.
+    /// When the cluster got its turn to restart members, or when a restart last began or ended. Timeouts start here.
     since: Instant,
-    /// How long the member had already been down when this slot was created. Zero unless the member was restarted by a
-    /// previous operator process.
+    /// How long the restarted member had been down before this operator process began to track it. Zero unless a
+    /// previous operator process restarted the member.
     earlier_downtime: Duration,
     is_logged: bool,
 }
@@ -116,8 +115,8 @@ impl FleetRollout {
         let why = if slots.contains_key(cluster) {
             return None;
         } else if is_affected && failures >= self.limits.max_failures {
-            "another cluster was updated earlier and is not healthy yet. The operator's log names \
-             that cluster"
+            "restarts are halted, because another cluster is not healthy yet after its own \
+             restart. The operator's log names that cluster"
         } else if slots.len() - failures >= self.limits.width {
             "only a limited number of clusters may restart at once"
         } else {
@@ -133,8 +132,8 @@ impl FleetRollout {
             && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
     }
 
-    /// Records the member that the rollout just restarted in this cluster. With `None`, the cluster holds its rollout
-    /// slot with no restart in progress.
+    /// Records that `member` was just restarted because of an operator upgrade. Passing `None` records that the cluster
+    /// may restart members but has no restart in progress.
     pub(crate) fn set_restarted_member(
         &self,
         cluster: &ClusterKey,
@@ -154,7 +153,7 @@ impl FleetRollout {
         self.lock().insert(cluster.clone(), slot);
     }
 
-    /// Records that the cluster's restarted member is healthy. Frees the rollout slot unless `needs_slot` is true.
+    /// Records that the restarted member is healthy again. Unless `needs_slot` is true, lets another cluster restart.
     pub(crate) fn record_recovery(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
         if needs_slot {
@@ -178,9 +177,8 @@ impl FleetRollout {
 }
 
 impl ReconcileMemory {
-    /// Returns whether the cluster's pending restarts include a user's edit. Such restarts need no rollout slot.
-    ///
-    /// Once a call passes `is_edited`, the result stays true until the cluster has no outdated pods.
+    /// Returns whether a user's edit (`is_edited`) is waiting to be rolled out. Remembers the edit until no pod is
+    /// outdated. Restarts for an edit are exempt from the limit on restarts after an operator upgrade.
     pub(crate) fn track_user_edit_during_rollout(
         &self,
         cluster: &EtcdCluster,
@@ -214,7 +212,7 @@ impl ReconcileMemory {
         reason
     }
 
-    /// Releases the cluster's rollout slot.
+    /// Ends the cluster's turn to restart members after an operator upgrade, so that another cluster can start.
     pub fn release_rollout_slot(&self, cluster: &EtcdCluster) {
         self.track_user_edit_during_rollout(cluster, false, false);
         self.rollout.release_slot(&cluster_key(cluster));

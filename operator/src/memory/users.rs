@@ -10,8 +10,8 @@ use crate::api::EtcdCluster;
 
 /// Interval between checks of users and roles, which may be changed manually in etcd.
 const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// Interval between checks for leftover etcd users in a cluster that has no EtcdUsers. Such users may date from before
-/// the operator restarted. The check costs one etcd call.
+/// Interval between checks of etcd's users in a cluster that has no EtcdUsers. The check costs one etcd call. It finds
+/// leftover users, such as one whose EtcdUser was deleted before the operator restarted.
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -21,7 +21,6 @@ use tokio::time::Instant;
 
 use crate::cluster::identity::ClusterKey;
 
-/// The gauges of one work queue.
 #[derive(Debug, Default)]
 pub(crate) struct QueueGauges {
     /// The number of clusters that are queued for a reconcile, and the time at which the oldest entry was queued.
@@ -89,12 +88,12 @@ impl Collector for ControllerCollector {
         let gauges = [
             (
                 "queue_depth",
-                "Number of clusters that are queued for a free reconcile slot",
+                "Number of clusters that are waiting in the queue to be reconciled",
                 depth as f64,
             ),
             (
                 "queue_oldest_wait_seconds",
-                "Longest time that a cluster has been waiting for a reconcile slot",
+                "Longest time that a cluster has been waiting in the queue to be reconciled",
                 oldest.map_or(0.0, |since| since.elapsed().as_secs_f64()),
             ),
             (

@@ -94,9 +94,9 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     if seen.cluster_id.is_some() && seen.cluster_id != status.cluster_id.as_ref() {
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
-            "the data of EtcdCluster {name} was replaced while this backup was pending, so the \
-             backup can no longer be taken. If a restore replaced the data, look for the old data \
-             in the EtcdBackup that has the annotation etcd.etcd.io/before-restore"
+            "this backup can no longer be taken, because the data of EtcdCluster {name} was \
+             replaced while the backup was pending. After a restore, look for the old data in the \
+             EtcdBackup with the annotation etcd.etcd.io/before-restore"
         );
         let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
         return failed_backup_step(seen, status);
@@ -129,7 +129,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
 }
 
-/// Whether this EtcdBackup is a failed pre-upgrade backup, and the cluster has been restored since. The operator must
+/// Whether this is a failed pre-upgrade backup that dates from before a restore of the cluster. The operator must
 /// delete such an EtcdBackup, because it blocks a new pre-upgrade backup.
 pub(crate) fn is_obsolete_upgrade_backup(seen: &ObservedBackup<'_>) -> bool {
     let failed = seen.backup.status.as_ref().filter(|it| it.phase == BackupPhase::Failed);
@@ -216,8 +216,8 @@ fn handle_pod_success(
     let created = seen.backup.creation_timestamp().map(|it| it.0);
     let existed = created.is_some_and(|created| backup.time < created);
     let message = format!(
-        "the store already has a backup of this name, taken at {}. To take a new backup, create \
-         an EtcdBackup with another name",
+        "the store already has a backup of this name, taken at {}. This EtcdBackup refers to that \
+         backup. To take a new backup, create an EtcdBackup with another name",
         backup.time
     );
     let completed = if existed { backup.time } else { now };

@@ -32,8 +32,8 @@ pub(super) fn optional_backup_args(
     .concat()
 }
 
-/// Returns `--keep` with the retention policy, which makes the backup pod delete expired backups. Returns nothing for
-/// an on-demand backup, or if the cluster has invalid backup settings or no valid spec to fall back to.
+/// Returns the `--keep` argument, which makes the backup pod delete expired backups. Only scheduled backups get it. It
+/// is omitted if spec errors leave the retention policy uncertain.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =
@@ -43,10 +43,10 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
     rule.into_iter().flatten().collect()
 }
 
-/// Returns `--cluster-since` with the cluster's creation time.
+/// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.
 ///
-/// The store may already hold a backup of the requested name, from another cluster with the same name. The backup pod
-/// may reuse that backup only if it was taken before this cluster was created.
+/// The pod needs this time if the store already has a backup of the requested name from another cluster. The pod may
+/// reuse that backup only if the backup is older than this cluster.
 fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);
@@ -59,9 +59,9 @@ fn find_existing_backup_args(attempt: &BackupAttempt) -> Vec<String> {
     flag.into_iter().collect()
 }
 
-/// Returns two arguments for the backup pod. `--recoveries` is the number of quorum recoveries so far; the backup
-/// records it, because revisions are not comparable across a recovery. `--log-hours` is the retention of the change
-/// log, and is passed only with continuous backup.
+/// Returns two arguments for the backup pod:
+/// - `--recoveries`: the number of quorum recoveries so far. It orders backups, as a recovery can lower the revision.
+/// - `--log-hours`: how long continuous backup keeps archived writes. Omitted if continuous backup is off.
 fn recovery_count_and_log_retention_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args = vec![

@@ -235,8 +235,8 @@ impl BackupContext {
         live.map_err(wrap_kube_error("read the EtcdCluster"))
     }
 
-    /// Whether the EtcdBackup is a failed pre-upgrade backup of data that a restore has since replaced. A restore is
-    /// detected by a changed etcd cluster ID.
+    /// Whether this is a failed pre-upgrade backup that dates from before a restore of the cluster. A restore changes
+    /// the etcd cluster ID, so this compares the backup's cluster ID with the current one.
     async fn is_obsolete_after_restore(
         &self,
         seen: &ObservedBackup<'_>,

@@ -9,11 +9,11 @@ use std::{
 
 use tokio::time::Instant;
 
-/// How long an on-demand backup blocks the cluster's scheduled backups after each try to start. A waiting backup tries
-/// every 2 s, so the block does not expire while it waits.
+/// How long scheduled backups must wait after an on-demand backup of the same cluster has tried to start. The on-demand
+/// backup retries every 2 s, so it keeps its priority until it starts.
 const ON_DEMAND_PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// For each cluster (namespace and name): the on-demand backup that last tried to start, and when.
+/// The on-demand backup that is waiting to start in each cluster, with the time of its last try.
 #[derive(Default)]
 pub(in crate::controller) struct WaitingOnDemandBackups(
     Mutex<BTreeMap<[String; 2], (String, Instant)>>,

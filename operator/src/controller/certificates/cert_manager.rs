@@ -103,8 +103,8 @@ impl CertificateReconciler<'_> {
         let IssuerReference { kind, name: signer, .. } = issuer;
         let detail = pending.map_or("none reported", |it| it.message.as_str());
         let why = format!(
-            "cert-manager has not signed Certificate {name} with {kind} {signer} yet. Certificate \
-             status: {detail}. For details, see `kubectl describe certificaterequests`"
+            "cert-manager has not signed Certificate {name} with {kind} {signer} yet (status: \
+             {detail}). For details, see `kubectl describe certificaterequests`"
         );
         let secret = self.namespaced_api::<Secret>().get_opt(&name).await?;
         let is_awaited = pending.is_some() || status.conditions.is_empty();

@@ -17,14 +17,15 @@ use crate::{
     validate::was_pruned_by_old_crd,
 };
 
-pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs spec.tls. If any \
-    client connects without TLS, set spec.tls to {mode: Preferred}. Otherwise, set spec.tls to {}";
+pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secretRef needs \
+    spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
+    connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members (those \
-    not run by this operator) are removed, because they may not trust the new CAs. Remove those \
-    members within 120 days of the start of the rotation, or the peer certificates may expire";
+const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members (not \
+    run by this operator) are removed. They may not trust the new CAs. Remove those members \
+    within 120 days after the rotation began, or the peer certificates may expire";
 
-/// The parts of an EtcdCluster that determine how its join Secret is used.
+/// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
 pub(super) struct JoinSettings<'a> {
     /// The name in `spec.bootstrap.join.secretRef`.
@@ -65,8 +66,8 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
-    /// Whether peer connections work only if the external members trust the peer CA that the operator created. The user
-    /// sets up that trust by hand.
+    /// Whether members outside this operator's control must trust the operator's peer CA for peer TLS to work. The user
+    /// has to configure that CA on those members by hand.
     fn must_external_members_trust_our_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
@@ -100,8 +101,7 @@ impl<'a> JoinSettings<'a> {
     }
 
     /// Blocks automatic member restarts after the cluster's CAs were lost and recreated, and tells the user what to do.
-    /// Applies only if external members rely on the old peer CA: they would reject a member that restarts with the new
-    /// one.
+    /// Applies only if external members rely on the old peer CA, because they would reject a restarted member.
     pub(super) fn block_restarts_after_ca_loss(
         &self,
         certificates: &mut Certificates,
@@ -130,7 +130,8 @@ impl<'a> JoinSettings<'a> {
         cas
     }
 
-    /// Returns the warnings about a postponed CA rotation and about trusting the joined cluster's client CA.
+    /// Returns warnings for a cluster that joined an external etcd cluster. They report that a CA rotation is
+    /// postponed, or that the external cluster's client CA is still trusted.
     pub(super) fn ca_rotation_and_trust_warnings(
         &self,
         credentials: &JoinCredentials,
@@ -151,7 +152,7 @@ impl<'a> JoinSettings<'a> {
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
                 "any certificate signed by {names} is accepted as a client certificate. That CA \
-                 was inherited from the external cluster in the join. Once clients have new \
+                 comes from the etcd cluster in spec.bootstrap.join. Once clients have new \
                  certificates, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
                  that CA, set the field to true"
             )
@@ -160,8 +161,8 @@ impl<'a> JoinSettings<'a> {
 }
 
 impl CertificateReconciler<'_> {
-    /// Refreshes the operator's `stored` credentials for the external cluster from `spec.bootstrap.join.secretRef`.
-    /// Returns the credentials to store next, and any problem that keeps the join from starting.
+    /// Returns the credentials for the etcd cluster that this cluster joins: `stored`, updated from the Secret in
+    /// `spec.bootstrap.join.secretRef`. The second value is an error message if that Secret prevents the join.
     pub(super) async fn next_join_credentials(
         &self,
         stored: &JoinCredentials,
@@ -191,9 +192,9 @@ impl CertificateReconciler<'_> {
         if active.is_none() && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
-                 peer certificates would not work with the external members. Restore the Secret. \
-                 If you cannot, point spec.bootstrap.join.secretRef at a Secret with the \
-                 original join credentials, including peer-ca.crt",
+                 peer certificates would not work with the external members. Restore the Secret, \
+                 or provide the original credentials (including peer-ca.crt) again through \
+                 spec.bootstrap.join.secretRef",
                 self.desired.identity.tls_secret_name()
             )));
         }

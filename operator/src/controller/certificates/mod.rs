@@ -37,13 +37,13 @@ use crate::{
 };
 use join::JoinSettings;
 
-/// Interval between certificate reconciles when no polling is needed: all Secrets are watched, and no renewal is due.
+/// Interval between certificate reconciles while no renewal is due and a watch reports every change to the Secrets.
 const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
 const SECRETS_PER_CLUSTER: usize = 3;
 
-/// The number of TLS Secrets above which a cluster's certificate reconcile is retried more slowly. Each retry reads
-/// every Secret, so the delay becomes one second per Secret.
+/// If a cluster has more TLS Secrets than this, the delay between retries of its certificate reconcile is one second
+/// per Secret. This limits the load on the API server, because each retry reads every Secret.
 const SLOW_RETRY_SECRET_COUNT: usize = 10;
 
 /// How soon the certificates need another reconcile.
@@ -54,7 +54,7 @@ enum CertStability {
     /// The certificates are up to date, but must be polled. Either a rotation step is due soon, or they depend on a
     /// Secret that the operator does not watch.
     Settled,
-    /// Up to date for at least [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of the operator's Secrets changes.
+    /// The certificates need no check for [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of their Secrets changes.
     Lasting,
 }
 
@@ -64,9 +64,8 @@ impl CertStability {
     }
 }
 
-/// Fallback TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need
-/// certificates until the switch is complete. If the TLS Secret is deleted meanwhile, it is recreated with these
-/// settings.
+/// TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need certificates until
+/// the switch is complete. These settings are used to recreate the TLS Secret if it is deleted meanwhile.
 static SETTINGS_WHILE_DISABLING_TLS: DesiredTls = DesiredTls {
     mode: TlsMode::Preferred,
     client_certificates: false,

@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl CertificateReconciler<'_> {
-    /// Returns the certificates for the next rotation step. Keeps trusting a CA that a member's certificate needs.
+    /// Returns the certificates for the next rotation step. An old CA stays trusted while any member still uses it.
     pub(super) async fn next_rotation_certificates(
         &self,
         before: &ActiveCertificates,

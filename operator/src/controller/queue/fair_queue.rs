@@ -94,7 +94,8 @@ struct NamespaceQueue {
 }
 
 impl NamespaceQueue {
-    /// Returns the namespace's sort key (running reconciles, oldest ticket), or `None` if it cannot start a reconcile.
+    /// Returns the key that decides which namespace goes next: its number of running reconciles, then the arrival of
+    /// its oldest request. Returns `None` if the namespace cannot start a reconcile at this priority.
     fn serving_order_key(&self, priority: Priority) -> Option<(usize, ArrivalNumber)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
         let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
@@ -218,10 +219,10 @@ impl FairQueue {
         self.clusters.len()
     }
 
-    /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed.
+    /// Returns the number of clusters used to scale the polling interval of idle clusters in `namespace`.
     ///
-    /// More clusters mean a longer interval, but large namespaces should not slow the polling of a small one. So the
-    /// count is (clusters in `namespace`) * (number of namespaces), capped at the total number of clusters.
+    /// More clusters mean a longer interval. So that large namespaces do not slow down a small one, this counts as if
+    /// every namespace were the size of `namespace`. The result never exceeds the real total.
     pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())

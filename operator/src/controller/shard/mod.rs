@@ -60,8 +60,8 @@ pub(super) enum ShardOwnershipDecision {
     Manage,
     /// Another shard manages the cluster.
     Ignore,
-    /// No shard is known to manage the cluster, and this one may not. For example, the previous shard has released the
-    /// cluster, but this shard's selectors do not match it.
+    /// This shard must not manage the cluster, and no other shard is known to manage it. For example, the previous
+    /// shard has released the cluster, but this shard's selectors do not match it.
     Unmanaged,
     Release,
     Claim,
@@ -70,8 +70,8 @@ pub(super) enum ShardOwnershipDecision {
 }
 
 pub(super) struct Shard {
-    /// Two Lease names, as `(own, default)`. `own` is this operator's Lease. A cluster without `status.shardLease`
-    /// belongs to `default`. `None` if leader election is off.
+    /// The names of two Leases: this shard's own, and the one that an unsharded operator uses. A cluster without
+    /// `status.shardLease` belongs to the unsharded operator. `None` if leader election is off.
     leases: Option<(String, String)>,
     selectors: Option<ShardSelectors>,
     clusters: Store<EtcdCluster>,
@@ -85,7 +85,7 @@ pub(super) struct Shard {
 struct ShardState {
     /// The number of [`ClusterOwnershipGuard`]s that are currently held for each cluster.
     permits: BTreeMap<ClusterKey, usize>,
-    /// The clusters that this shard is releasing, each with its cached `resourceVersion` from before the release.
+    /// The clusters that this shard is handing over to other shards, with each one's `resourceVersion` at the start.
     releasing: BTreeMap<ClusterKey, Option<String>>,
     pruned_at: Option<Instant>,
 }
@@ -253,8 +253,8 @@ pub(super) async fn reconcile_ownership(
             namespace,
             cluster = name,
             lease,
-            "this operator does not manage the cluster. Make sure that a running operator shard \
-             selects the cluster"
+            "this operator does not manage the cluster. Make sure that the cluster matches the \
+             label selectors of a running operator shard"
         );
     }
     match ownership {

@@ -113,8 +113,9 @@ async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
     let kube = held.leadership_guard().wrap_client(&context.backend.kube);
     tokio::select! {
         biased;
-        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "lost the other \
-            shard's Lease while taking over its clusters, retrying later"),
+        lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "failed to \
+            take over clusters from a stopped operator shard, because this operator lost its hold \
+            on that shard's Lease. Retrying later"),
         () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
     }
 }
@@ -137,8 +138,8 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
     }
 }
 
-/// Claims the clusters that this shard is taking over from the shard that uses `lease`. If a claim fails, that
-/// cluster's next reconcile queues the takeover again.
+/// Assigns to this shard the clusters that it is taking over from another shard, whose Lease is `lease`. If that fails
+/// for a cluster, the cluster's next reconcile queues the takeover again.
 async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_awaiting_takeover_from(lease);
     shard.takeovers.lock().remove(lease);

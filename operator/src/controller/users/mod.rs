@@ -332,8 +332,8 @@ fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bo
 /// Reads from etcd the users and roles that concern the operator: `root`, `client`, the desired users, and the users
 /// that the operator created.
 ///
-/// `inherited_users` came from an existing cluster through `spec.bootstrap.join`. Those that are not
-/// desired are omitted, so that the operator does not delete them.
+/// `inherited_users` already existed in the cluster that `spec.bootstrap.join` names. They are skipped unless they are
+/// also in `desired_users`, so that the operator does not delete them.
 async fn read_auth_state(
     member: &MemberClient,
     desired_users: &BTreeMap<String, Permissions>,

@@ -42,7 +42,7 @@ pub(super) enum CacheRequirement {
 
 /// Returns a stream of watch events. The watch starts when the stream is first polled. Errors are logged and retried.
 ///
-/// The operator's readiness probe fails while the watch lists the objects, except as [`CacheRequirement`] allows.
+/// `requirement` determines whether the operator reports itself as not ready until the objects have been listed.
 pub(super) fn watch_events<K>(
     api: Api<K>,
     config: watcher::Config,

@@ -160,7 +160,7 @@ fn build_drill_cluster(
     drill
 }
 
-/// Returns the etcd version that wrote `backup` if `cluster_version` is too old to restore it, as after a downgrade.
+/// Returns the backup's etcd version if it is too new for `cluster_version` to restore. This happens after a downgrade.
 fn backup_version_if_too_new(
     backup: &EtcdBackup,
     cluster_version: EtcdVersion,

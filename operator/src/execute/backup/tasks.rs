@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// The result of a backup or drill task, to be recorded in the cluster's status.
+/// The result of a task, such as starting a backup or a restore test, to be recorded in the cluster's status.
 pub(crate) enum TaskResult {
     /// An EtcdBackup was created for this scheduled time.
     Scheduled(Timestamp),

@@ -30,8 +30,8 @@ const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd starte
     restored keys could not be verified, because etcd's history was compacted during the backup";
 
 impl Executor<'_> {
-    /// Compares the drill cluster with its backup and returns the drill status. Returns `None` after a transient
-    /// failure; the next reconcile retries.
+    /// Compares the data restored by a drill (restore test) with `backup`, and returns the drill's new status. Returns
+    /// `None` after a transient failure; the next reconcile retries.
     pub(in crate::execute) async fn verify_drill_data(
         &self,
         observed: &Observed,
@@ -80,7 +80,7 @@ impl Executor<'_> {
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
                 "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
-                 because the expected hash is unknown. EtcdBackup {backup} was deleted or has no hash"
+                 because EtcdBackup {backup} was deleted or has no hash to compare them with"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -94,15 +94,15 @@ impl Executor<'_> {
             }
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
-                    "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
-                     because etcd had no stable leader or did not hash them within {after:?}"
+                    "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified. \
+                     etcd had no stable leader, or took longer than {after:?} to hash the keys"
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }
             Err(refused @ EtcdCallError::Refused { code: Code::OutOfRange, .. }) => {
                 return Ok(DrillHashComparison::Differs(format!(
-                    "backup {backup} does not contain revision {revision}, at which it was \
-                     taken. When asked for that revision, {refused}"
+                    "backup {backup} was taken at revision {revision}, but the restored data does \
+                     not contain that revision ({refused})"
                 )));
             }
             Err(failed) => return Err(error_chain_to_string(&failed)),

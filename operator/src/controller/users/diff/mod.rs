@@ -94,13 +94,13 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
         version.and_then(|it| Some((it, it.version_fixing_watch_vulnerability()?)))
     {
         all.push(format!(
-            "A bug in etcd {version} lets this user watch keys beyond the end of its permitted \
-             range. To fix this, set spec.version of the EtcdCluster to {better} or later"
+            "A bug in etcd {version} lets this user watch keys that it has no permission to read. \
+             To fix this, set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "Note: authentication is enabled. If an application uses etcd's JSON API (as Patroni \
-        and APISIX do), give it both a password and the certificate json.crt from the cluster's \
-        client Secret";
+    let json = "Note: with authentication enabled, clients of etcd's JSON API (such as Patroni \
+        and APISIX) need a password. They must also use the certificate json.crt from the \
+        cluster's client Secret";
     all.push(json.to_owned());
     all
 }
