@@ -18,7 +18,7 @@ const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 
 /// The largest offset by which a time zone is behind UTC. The timestamp in a backup's name has no time zone. Adding
 /// this offset to the timestamp gives an upper bound for the backup's time in UTC.
-const MAX_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
+const MAX_TIME_ZONE_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
 /// Whether `backup` is a copy of an earlier cluster's EtcdBackup, as opposed to a request to back up `cluster`.
 /// `cluster_id` is the etcd cluster ID of `cluster`.
@@ -44,7 +44,8 @@ pub(crate) fn is_copy_from_earlier_cluster(
     let Some(since) = cluster.creation_timestamp().map(|it| it.0) else { return false };
     let scheduled = annotation(SCHEDULED_ANNOTATION).and_then(|it| it.parse::<Timestamp>().ok());
     let in_name = || parse_time_from_name(&name, &cluster.name_any());
-    let time = scheduled.or_else(|| in_name()?.saturating_add(MAX_OFFSET_BEHIND_UTC).ok());
+    let time =
+        scheduled.or_else(|| in_name()?.saturating_add(MAX_TIME_ZONE_OFFSET_BEHIND_UTC).ok());
     time.is_some_and(|time| time < since)
 }
 

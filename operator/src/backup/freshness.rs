@@ -19,7 +19,7 @@ const MISSED_BACKUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_hours(1)
 type BackedUpCondition = (bool, &'static str, String);
 
 /// Returns when a backup taken at `taken_at` becomes too old for the `BackedUp` condition, or `None` if it never does.
-fn backup_stale_time(backups: &BackupsView, taken_at: Timestamp) -> Option<Timestamp> {
+fn time_when_backup_becomes_stale(backups: &BackupsView, taken_at: Timestamp) -> Option<Timestamp> {
     if let Some(age) = &backups.options.max_age {
         // Validation rejects values that do not parse.
         let age = age.parse::<Span>().ok()?;
@@ -92,7 +92,7 @@ fn drill_failed_condition(backups: &BackupsView) -> Option<BackedUpCondition> {
 fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUpCondition> {
     let latest = backups.latest.clone().unwrap_or_default();
     let last = latest.time.or(backups.since)?;
-    let until = backup_stale_time(backups, last)?;
+    let until = time_when_backup_becomes_stale(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing.map_or_else(String::new, |why| {
         format!(". The latest backup attempt has not completed. Reason: {why}")

@@ -16,7 +16,7 @@ use crate::cluster::identity::ClusterKey;
 
 /// How long a backup counts towards the limit on concurrent scheduled backups. Without this timeout, an unschedulable
 /// backup pod would keep its slot for hours.
-const MAX_SLOT_HOLD_TIME: Duration = Duration::from_secs(600);
+const BACKUP_SLOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Limits one namespace to a quarter of the slots for concurrent scheduled backups.
 const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
 
@@ -24,11 +24,11 @@ const NAMESPACE_SLOT_LIMIT_DIVISOR: usize = 4;
 #[derive(Clone)]
 pub(super) struct BackupSlots {
     limit: usize,
-    state: Arc<Mutex<SlotsState>>,
+    state: Arc<Mutex<BackupSlotsState>>,
 }
 
 #[derive(Default)]
-struct SlotsState {
+struct BackupSlotsState {
     taken: BTreeMap<ClusterKey, Instant>,
     /// The clusters that wait for a backup slot, oldest first. Each has the work queue to notify when it gets one.
     line: Vec<(ClusterKey, WorkQueue)>,
@@ -46,7 +46,7 @@ impl BackupSlots {
     /// slot, because its backups run one at a time.
     pub(super) fn request(&self, cluster: &ClusterKey, queue: &WorkQueue) -> bool {
         let mut state = self.lock();
-        state.taken.retain(|_, since| since.elapsed() < MAX_SLOT_HOLD_TIME);
+        state.taken.retain(|_, since| since.elapsed() < BACKUP_SLOT_TIMEOUT);
         if !state.taken.contains_key(cluster) && state.in_line.insert(cluster.clone()) {
             state.line.push((cluster.clone(), queue.clone()));
         }
@@ -61,12 +61,12 @@ impl BackupSlots {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, SlotsState> {
+    fn lock(&self) -> MutexGuard<'_, BackupSlotsState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl SlotsState {
+impl BackupSlotsState {
     /// Gives free slots to the longest-waiting clusters, and queues a reconcile for each of them except `requester`.
     fn grant_free_slots(&mut self, limit: usize, requester: Option<&ClusterKey>) {
         let Self { taken, line, in_line } = self;
@@ -107,7 +107,7 @@ mod tests {
         slots.release(&key(1, 0));
         assert_eq!(queue.cluster_count(), 1, "the next cluster in line is woken");
         assert!(!request(8, 0) && !request(0, 2) && request(7, 0));
-        tokio::time::advance(MAX_SLOT_HOLD_TIME).await;
+        tokio::time::advance(BACKUP_SLOT_TIMEOUT).await;
         assert!(request(8, 0) && request(0, 2));
     }
 }

@@ -29,7 +29,7 @@ const MAX_BACKUP_START_JITTER: Duration = Duration::from_secs(600);
 
 /// Used to tell whether a member is down because of a restart. The restart counts as the cause if the member stopped
 /// responding within this time of its new pod's creation.
-const RESTART_ATTRIBUTION_WINDOW: SignedDuration = SignedDuration::from_secs(60);
+const MAX_GAP_BETWEEN_OUTAGE_AND_RESTART: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
     observed.pods.get(&member.ordinal).is_some_and(|pod| pod.uid != member.old_pod_uid && pod.ready)
@@ -64,7 +64,7 @@ impl ReconcileRound<'_> {
         let restarted = rollout.restarted_member(&key).filter(|_| !is_exempt);
         match restarted {
             Some(member) if has_recovered(&member, observed) => {
-                rollout.record_recovery(&key, needs_slot)
+                rollout.record_member_recovered(&key, needs_slot)
             }
             Some(member) if self.should_member_run(member.ordinal) => {}
             None if needs_slot => {
@@ -95,7 +95,7 @@ impl ReconcileRound<'_> {
             let name = self.desired.identity.member_name(ordinal);
             let member = observed.status.members.iter().find(|it| it.name == name)?;
             let gap = pod.created?.duration_since(member.last_seen.as_ref()?.0);
-            Some(gap.abs() <= RESTART_ATTRIBUTION_WINDOW)
+            Some(gap.abs() <= MAX_GAP_BETWEEN_OUTAGE_AND_RESTART)
         };
         let (ordinal, pod) = observed.pods.iter().find(|(ordinal, pod)| {
             pod.template.as_ref() == Some(&self.desired.template_hash)

@@ -27,7 +27,7 @@ use crate::{
 /// Returns `true` if the API server rejected the write, and records the rejection in `observed` for the status. A
 /// rejection does not end the reconcile. Possible causes are a new admission policy or a webhook that is down.
 fn record_write_rejection(observed: &mut Observed, written: &Result<(), WriteFailed>) -> bool {
-    let rejection = written.as_ref().err().and_then(WriteFailed::describe_if_not_transient);
+    let rejection = written.as_ref().err().and_then(WriteFailed::non_transient_error_details);
     let is_refused = rejection.is_some();
     observed.refused_write = observed.refused_write.take().or(rejection);
     is_refused
@@ -50,7 +50,7 @@ impl ReconcileRound<'_> {
         mut objects: ClusterObjects,
     ) -> Result<ControlFlow<NextRoundTiming, Observation>, ReconcileFailed> {
         let began = Instant::now();
-        let has_live_pods = self.add_state_from_earlier_rounds(&mut objects.observed);
+        let has_live_pods = self.add_remembered_state(&mut objects.observed);
         if !self.desired.deleting {
             self.apply_retention_policy(&mut objects).await?;
             let can_create_pods = self.read_uncached_kubernetes_state(&mut objects).await?;
@@ -60,7 +60,7 @@ impl ReconcileRound<'_> {
         }
         let ClusterObjects { observed, live } = objects;
         let observed = self.observe_members(observed).await;
-        Ok(match self.discard_outdated_observation(observed, has_live_pods).await {
+        Ok(match self.keep_observation_if_current(observed, has_live_pods).await {
             Some(observed) => ControlFlow::Continue(Observation { observed, live, began }),
             None => ControlFlow::Break(NextRoundTiming::Now),
         })
@@ -70,7 +70,7 @@ impl ReconcileRound<'_> {
     ///
     /// Also copies the pods, if the previous round read them directly from the API server. Returns whether it copied
     /// pods.
-    fn add_state_from_earlier_rounds(&mut self, observed: &mut Observed) -> bool {
+    fn add_remembered_state(&mut self, observed: &mut Observed) -> bool {
         observed.status = self.progress.written.clone();
         if !observed.status.join.users.is_empty() {
             // An EtcdUser takes over the joined cluster's user of its name, so deleting it later revokes the access.
@@ -113,7 +113,7 @@ impl ReconcileRound<'_> {
 
     /// Returns `observed`, or `None` if the cluster must be observed again. That is needed if the pod cache was stale,
     /// or if an assumed member setting (such as the DNS domain) was wrong. Saves the correct values for the retry.
-    async fn discard_outdated_observation(
+    async fn keep_observation_if_current(
         &mut self,
         observed: Observed,
         has_live_pods: bool,

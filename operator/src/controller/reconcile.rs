@@ -33,7 +33,7 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Requeue interval for a cluster that another operator manages.
-const FOREIGN_CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(300);
+const OTHER_OPERATORS_CLUSTER_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
 pub(super) async fn reconcile_cluster(
     cluster: &EtcdCluster,
@@ -44,7 +44,7 @@ pub(super) async fn reconcile_cluster(
     if let Some(other) = detect_other_operator(cluster, set.as_deref(), &context.stores.claims) {
         let why = other.describe(&namespace, &name);
         events::report_managed_by_other_operator(context, cluster, why).await;
-        return Ok(Requeue::After(FOREIGN_CLUSTER_POLL_INTERVAL));
+        return Ok(Requeue::After(OTHER_OPERATORS_CLUSTER_POLL_INTERVAL));
     }
     let done = match resolve_valid_spec(cluster, set.as_deref()) {
         Ok(followed) => run_rounds(&followed, context).await,

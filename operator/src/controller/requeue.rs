@@ -103,8 +103,8 @@ impl ReconcileRound<'_> {
             outcome,
             ActionOutcome::NotNow { why: DeferReason::Etcd(EtcdCallError::UnhealthyCluster), .. }
         );
-        let settled =
-            too_young.then(|| time_until_min_voter_uptime(observed, context.backend.clock.now()));
+        let settled = too_young
+            .then(|| time_until_etcd_allows_member_add(observed, context.backend.clock.now()));
         NextRoundTiming::In(settled.unwrap_or_default().max(pause))
     }
 
@@ -157,7 +157,7 @@ impl ReconcileRound<'_> {
 /// `server.go`).
 const MIN_VOTER_UPTIME: SignedDuration = SignedDuration::from_secs(5);
 
-fn time_until_min_voter_uptime(observed: &Observed, now: Timestamp) -> Duration {
+fn time_until_etcd_allows_member_add(observed: &Observed, now: Timestamp) -> Duration {
     let voters = observed.responding_voters().into_iter();
     let youngest = voters.filter_map(|(pod, _)| pod.started).max();
     // A node's clock may be ahead.

@@ -105,7 +105,7 @@ pub(super) async fn apply_status(
     previous: &EtcdClusterStatus,
     status: &EtcdClusterStatus,
 ) -> Result<(), kube::Error> {
-    if let Some(version) = known_version_with_status(context, cluster, previous) {
+    if let Some(version) = resource_version_for_status(context, cluster, previous) {
         match apply_status_at_version(context, cluster, status, Some(version)).await {
             Err(kube::Error::Api(answer)) if answer.code == 409 => {}
             written => return written,
@@ -124,7 +124,7 @@ pub(super) async fn apply_status(
 }
 
 /// Returns a `resourceVersion` at which `cluster` had `status`, from a recent API response or from the cache.
-fn known_version_with_status(
+fn resource_version_for_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,
     status: &EtcdClusterStatus,

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Delay before the status is compared with the pods, so that a running reconcile can report the change first.
-const POD_CHECK_DELAY: Duration = Duration::from_millis(100);
+const STOPPED_POD_CHECK_DELAY: Duration = Duration::from_millis(100);
 /// How long a majority of members must be down before the status reports quorum loss. A shorter gap is not worth
 /// reporting: a crashed container restarts within this time, and clients wait for it instead of failing.
 const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
@@ -77,7 +77,8 @@ async fn sync_status_with_pods(
     slots: &Semaphore,
     cluster: ClusterKey,
 ) -> ClusterKey {
-    let (mut pause, mut limit, mut outage) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
+    let (mut pause, mut limit, mut outage) =
+        (STOPPED_POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT, None);
     let mut reported = None;
     loop {
         sleep(pause).await;
@@ -104,7 +105,7 @@ async fn sync_status_with_pods(
                 .await
             {
                 reported = is_lost.then_some(pods);
-                (pause, limit) = (POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
+                (pause, limit) = (STOPPED_POD_CHECK_DELAY, INITIAL_REQUEST_TIMEOUT);
             } else {
                 limit = REQUEST_TIMEOUT.min(limit * 2);
                 pause = limit / 4;

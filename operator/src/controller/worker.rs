@@ -105,7 +105,10 @@ impl ReconcileContext {
             shard: Shard::new(&options, watches.clusters.clone(), watches.namespaces.clone()),
             backup_slots: term.backup_slots.clone(),
             connections: ConnectionPool::default(),
-            memory: ReconcileMemory::with_rollout(watches.clusters.clone(), term.rollout.clone()),
+            memory: ReconcileMemory::with_fleet_rollout(
+                watches.clusters.clone(),
+                term.rollout.clone(),
+            ),
             lease: term.lease.clone(),
             old_crd: CrdCompatibility::default(),
             options,
@@ -244,7 +247,7 @@ async fn reconcile_if_managed(
 async fn clean_up_missing_cluster(key: &ClusterKey, context: &ReconcileContext) -> Requeue {
     context.forget_cluster(key);
     context.shard.clear_pending_release(key);
-    context.gauges.set_unmanaged(key, false);
+    context.gauges.set_awaiting_shard(key, false);
     let Err(failed) = report_orphaned_users(context, key).await else { return Requeue::OnChange };
     let ((namespace, cluster), error) = (key, error_chain_to_string(&failed));
     warn!(

@@ -35,7 +35,7 @@ pub enum ExitCause {
     Parted,
 }
 
-const EXIT_PATTERNS: [(&str, ExitCause); 18] = [
+const EXIT_CAUSE_LOG_PATTERNS: [(&str, ExitCause); 18] = [
     (".strict-reconfig-check", ExitCause::Fenced),
     // Raft logs diverge if members restored from older volume snapshots elect a leader and accept writes before the
     // up-to-date member returns. In 3.6 the leader then exits; 3.5 silently leaves that member out. Raft reports a
@@ -63,7 +63,10 @@ impl ExitCause {
     /// Infers the exit cause from a container's termination message. `None` if no known etcd log text is in it.
     #[must_use]
     pub fn from_message(message: &str) -> Option<Self> {
-        EXIT_PATTERNS.into_iter().find(|(text, _)| message.contains(text)).map(|(_, cause)| cause)
+        EXIT_CAUSE_LOG_PATTERNS
+            .into_iter()
+            .find(|(text, _)| message.contains(text))
+            .map(|(_, cause)| cause)
     }
 
     /// Whether the member's data is lost, as opposed to temporarily inaccessible.

@@ -76,7 +76,7 @@ impl Executor<'_> {
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
-                Err(failed) if failed.describe_if_not_transient().is_some() => {
+                Err(failed) if failed.non_transient_error_details().is_some() => {
                     refused = refused.or(Some(failed))
                 }
                 written => written?,

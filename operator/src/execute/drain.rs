@@ -42,7 +42,7 @@ impl Executor<'_> {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
-            Err(failed) if failed.describe_if_not_transient().is_some() => {
+            Err(failed) if failed.non_transient_error_details().is_some() => {
                 debug!(error = %failed, "failed to take the member out of the client Service; continuing anyway");
                 return Ok(Ok(()));
             }

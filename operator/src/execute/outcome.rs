@@ -117,7 +117,7 @@ impl WriteFailed {
 
     /// Returns `(request description, API server message)`, or `None` for a transient failure: no response, a conflict
     /// (409) or overload (429, 503, 504). An unavailable webhook does not count as transient.
-    pub(crate) fn describe_if_not_transient(&self) -> Option<(String, String)> {
+    pub(crate) fn non_transient_error_details(&self) -> Option<(String, String)> {
         match &self.source {
             kube::Error::Api(answer) if ![409, 429, 503, 504].contains(&answer.code) => {
                 Some((self.describe_request(), answer.message.clone()))

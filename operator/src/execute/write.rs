@@ -112,7 +112,7 @@ impl Executor<'_> {
         let params = DeleteParams { preconditions, ..params };
         let deleted = self.namespaced_api::<K>().delete(&name, &params).await;
         let deleted = deleted.map(|_| None::<K>);
-        self.handle_write_response("delete", name, seen.version, deleted, description)
+        self.write_response_to_step_result("delete", name, seen.version, deleted, description)
             .map(|it| it.map(drop))
     }
 
@@ -144,7 +144,7 @@ impl Executor<'_> {
         }
         let params = PatchParams::apply(FIELD_MANAGER);
         let patched = self.namespaced_api::<K>().patch(&name, &params, &patch_type(change)).await;
-        self.handle_write_response("patch", name, &seen, patched.map(Some), description)
+        self.write_response_to_step_result("patch", name, &seen, patched.map(Some), description)
     }
 
     /// Turns the API server's response to a conditional write into a step result. A 404 or 409 defers the step.
@@ -152,7 +152,7 @@ impl Executor<'_> {
     /// If the object is no longer at `version`, remembers that this `resourceVersion` is outdated. That keeps the
     /// operator from repeating the write while the cache still shows the old version.
     #[expect(clippy::result_large_err, reason = "matches the return type of the callers")]
-    fn handle_write_response<K: NamespacedResource>(
+    fn write_response_to_step_result<K: NamespacedResource>(
         &self,
         verb: &'static str,
         name: String,

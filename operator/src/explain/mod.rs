@@ -321,7 +321,7 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
              explain {} -n {}`",
             desired.identity.name, desired.identity.namespace
         ));
-        notes.extend(last_status_notes(&observed.status));
+        notes.extend(describe_last_written_status(&observed.status));
     }
     notes.extend(describe_skipped_checks(desired, observed).map(str::to_owned));
     if desired.paused {
@@ -376,7 +376,7 @@ fn describe_skipped_checks(
 }
 
 /// Formats the status that the operator last wrote, for use when no member is reachable.
-fn last_status_notes(status: &EtcdClusterStatus) -> Vec<String> {
+fn describe_last_written_status(status: &EtcdClusterStatus) -> Vec<String> {
     let mut notes = vec![format!(
         "last status written by the operator: phase {:?}, {} healthy {}",
         status.phase,

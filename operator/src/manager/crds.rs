@@ -189,7 +189,7 @@ async fn install_crd(
     let crds: Api<CustomResourceDefinition> = Api::all(kube.clone());
     let live = match crds.get_opt(&name).await {
         Ok(live) => live,
-        Err(error) => return map_forbidden_to_not_allowed(error),
+        Err(error) => return install_outcome_from_error(error),
     };
     if live.is_some_and(|live| crd_revision(&live) >= crd_revision(&desired)) {
         return Ok(CrdInstallOutcome::Already);
@@ -197,11 +197,11 @@ async fn install_crd(
     let params = PatchParams::apply(FIELD_MANAGER).force();
     match crds.patch(&name, &params, &Patch::Apply(&desired)).await {
         Ok(_) => Ok(CrdInstallOutcome::Now),
-        Err(error) => map_forbidden_to_not_allowed(error),
+        Err(error) => install_outcome_from_error(error),
     }
 }
 
-fn map_forbidden_to_not_allowed(error: kube::Error) -> Result<CrdInstallOutcome, kube::Error> {
+fn install_outcome_from_error(error: kube::Error) -> Result<CrdInstallOutcome, kube::Error> {
     match error {
         kube::Error::Api(answer) if answer.code == 403 => Ok(CrdInstallOutcome::NotAllowed),
         other => Err(other),

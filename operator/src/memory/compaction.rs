@@ -12,7 +12,7 @@ use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
 /// A compaction is assumed to be finished once no member's database has shrunk for this long. Sizes are sampled once
 /// per reconcile, so this period is longer than the interval between reconciles of an idle cluster.
-const DB_SIZE_STABLE_PERIOD: Duration = Duration::from_secs(10);
+const COMPACTION_SETTLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct CompactionTracker {
@@ -41,7 +41,7 @@ impl ReconcileMemory {
             let now = Instant::now();
             let stable_since = state.stable_since.filter(|_| !has_shrunk).unwrap_or(now);
             state.stable_since = Some(stable_since);
-            now.duration_since(stable_since) < DB_SIZE_STABLE_PERIOD
+            now.duration_since(stable_since) < COMPACTION_SETTLE_TIME
         })
     }
 }
@@ -59,12 +59,12 @@ mod tests {
             memory.track_and_detect_compaction(&demo, &(0..).zip(sizes.map(database)).collect())
         };
         assert!(is_compacting([900, 900]), "a compaction is assumed at first");
-        tokio::time::advance(DB_SIZE_STABLE_PERIOD).await;
+        tokio::time::advance(COMPACTION_SETTLE_TIME).await;
         assert!(!is_compacting([900, 950]));
         assert!(is_compacting([950, 500]));
-        tokio::time::advance(DB_SIZE_STABLE_PERIOD / 2).await;
+        tokio::time::advance(COMPACTION_SETTLE_TIME / 2).await;
         assert!(is_compacting([300, 500]));
-        tokio::time::advance(DB_SIZE_STABLE_PERIOD).await;
+        tokio::time::advance(COMPACTION_SETTLE_TIME).await;
         assert!(!is_compacting([300, 500]));
     }
 }

@@ -154,7 +154,7 @@ impl FleetRollout {
     }
 
     /// Records that the restarted member is healthy again. Unless `needs_slot` is true, lets another cluster restart.
-    pub(crate) fn record_recovery(&self, cluster: &ClusterKey, needs_slot: bool) {
+    pub(crate) fn record_member_recovered(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
         if needs_slot {
             self.set_restarted_member(cluster, None)
@@ -265,7 +265,7 @@ mod tests {
         let rollout = FleetRollout::default();
         let other = |name: &str| (name.to_owned(), "a".to_owned());
         restart(&rollout, "a");
-        rollout.record_recovery(&key("a"), false);
+        rollout.record_member_recovered(&key("a"), false);
         restart(&rollout, "b");
         advance(RESTARTED_MEMBER_RECOVERY_TIMEOUT).await;
         assert!(

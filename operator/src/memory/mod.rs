@@ -56,12 +56,12 @@ pub struct ReconcileMemory {
 
 #[derive(Default)]
 struct ClusterMemory {
-    status: status::StatusMemory,
+    status: status::RememberedStatus,
     applied: applied::RecentWrites,
     wait: Option<backoff::BackoffState>,
     is_rollout_edited: bool,
     certificates: Option<certificates::CachedCertificates>,
-    users: Option<users::LastUsersCheck>,
+    users: Option<users::LastUserSync>,
     compaction: compaction::CompactionTracker,
     corruption: Option<Box<corruption::CachedCorruptionVerdict>>,
     rejected: Option<Box<rejected_write::RejectedWrite>>,
@@ -72,10 +72,13 @@ impl ReconcileMemory {
     /// Creates an empty memory. A cluster's state is dropped once the cluster is no longer in `cluster_cache`.
     #[must_use]
     pub fn new(cluster_cache: Store<EtcdCluster>) -> Self {
-        Self::with_rollout(cluster_cache, FleetRollout::default())
+        Self::with_fleet_rollout(cluster_cache, FleetRollout::default())
     }
 
-    pub(crate) fn with_rollout(cluster_cache: Store<EtcdCluster>, rollout: FleetRollout) -> Self {
+    pub(crate) fn with_fleet_rollout(
+        cluster_cache: Store<EtcdCluster>,
+        rollout: FleetRollout,
+    ) -> Self {
         Self {
             alive: cluster_cache,
             clusters: Mutex::default(),

@@ -15,7 +15,7 @@ use crate::api::{DesiredStateVersion, EtcdCluster, EtcdClusterStatus};
 const API_RESPONSE_TTL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct StatusMemory {
+pub(super) struct RememberedStatus {
     written: Option<WrittenStatus>,
     written_at: Option<Instant>,
     /// Whether the status in `written` was written by a task other than the running reconcile.
@@ -36,7 +36,7 @@ struct RecentApiResponse {
     at: Instant,
 }
 
-impl StatusMemory {
+impl RememberedStatus {
     pub(super) fn prune_expired(&mut self) {
         self.response.take_if(|response| response.at.elapsed() >= API_RESPONSE_TTL);
     }

@@ -15,7 +15,7 @@ const SYNCED_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(300);
 const NO_USERS_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const USER_SYNC_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct LastUsersCheck {
+pub(super) struct LastUserSync {
     /// Hash of the inputs of the last user sync, such as the EtcdUsers' generations and the etcd cluster ID.
     fingerprint: u64,
     until: Instant,
@@ -55,7 +55,7 @@ impl ReconcileMemory {
             UserSyncOutcome::Settled => SYNCED_USERS_RECHECK_INTERVAL,
             UserSyncOutcome::Unsettled => USER_SYNC_RETRY_INTERVAL,
         };
-        let check = LastUsersCheck { fingerprint, until: Instant::now() + time };
+        let check = LastUserSync { fingerprint, until: Instant::now() + time };
         self.with_cluster_memory(cluster, |state| state.users = Some(check));
     }
 }

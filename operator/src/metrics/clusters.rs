@@ -32,10 +32,10 @@ pub(super) struct ClusterCollector(Mutex<CollectorState>);
 struct CollectorState {
     /// Caches of the clusters that exist, one for each namespace that is watched.
     alive: Vec<Store<EtcdCluster>>,
-    clusters: BTreeMap<ClusterKey, ClusterSeries>,
+    clusters: BTreeMap<ClusterKey, ClusterMetricsEntry>,
 }
 
-struct ClusterSeries {
+struct ClusterMetricsEntry {
     /// When the last successful reconcile ended. If none has succeeded yet, when the first reconcile started.
     success: Instant,
     /// Error class of the last reconcile, if it failed.
@@ -83,7 +83,7 @@ impl ClusterCollector {
     }
 
     pub(super) fn register_cluster(&self, cluster: &EtcdCluster) {
-        self.lock().series_entry(cluster_key(cluster));
+        self.lock().get_or_insert_cluster(cluster_key(cluster));
     }
 
     pub(super) fn remove_cluster(&self, cluster: &ClusterKey) {
@@ -99,20 +99,21 @@ impl ClusterCollector {
     ) {
         let identity = &desired.identity;
         let key = (identity.namespace.clone(), identity.name.clone());
-        self.lock().series_entry(key).gauges =
+        self.lock().get_or_insert_cluster(key).gauges =
             Some(ClusterGauges::from_observation(desired, observed, plan, status));
     }
 
     pub(super) fn record_success(&self, cluster: &EtcdCluster) {
         let mut state = self.lock();
-        let series = state.series_entry(cluster_key(cluster));
+        let series = state.get_or_insert_cluster(cluster_key(cluster));
         series.success = Instant::now();
         series.failure = None;
     }
 
     pub(super) fn record_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
         let mut state = self.lock();
-        let before = state.series_entry(cluster_key(cluster)).failure.replace(class.to_owned());
+        let before =
+            state.get_or_insert_cluster(cluster_key(cluster)).failure.replace(class.to_owned());
         before.as_deref() != Some(class)
     }
 
@@ -122,8 +123,9 @@ impl ClusterCollector {
 }
 
 impl CollectorState {
-    fn series_entry(&mut self, key: ClusterKey) -> &mut ClusterSeries {
-        let new_series = || ClusterSeries { success: Instant::now(), failure: None, gauges: None };
+    fn get_or_insert_cluster(&mut self, key: ClusterKey) -> &mut ClusterMetricsEntry {
+        let new_series =
+            || ClusterMetricsEntry { success: Instant::now(), failure: None, gauges: None };
         self.clusters.entry(key).or_insert_with(new_series)
     }
 
@@ -249,9 +251,10 @@ impl Collector for ClusterCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut state = self.lock();
         state.prune_deleted_clusters();
-        let mut family = |name: &str, help: &str, values: &dyn Fn(&ClusterSeries) -> Samples| {
-            encode_family(&mut encoder, name, help, &state.clusters, values)
-        };
+        let mut family =
+            |name: &str, help: &str, values: &dyn Fn(&ClusterMetricsEntry) -> Samples| {
+                encode_family(&mut encoder, name, help, &state.clusters, values)
+            };
         family(
             "cluster_seconds_since_successful_pass",
             "Seconds since the cluster was last reconciled successfully",
@@ -261,37 +264,37 @@ impl Collector for ClusterCollector {
             "cluster_quorum_margin",
             "Number of healthy voters that can fail without losing quorum; negative if quorum \
              is lost",
-            &samples_if_observed(|gauges| optional_sample(gauges.quorum_margin)),
+            &gauge_sampler(|gauges| optional_sample(gauges.quorum_margin)),
         )?;
         family(
             "cluster_members_wanted",
             "Requested number of members",
-            &samples_if_observed(|gauges| single_sample(f64::from(gauges.desired_size))),
+            &gauge_sampler(|gauges| single_sample(f64::from(gauges.desired_size))),
         )?;
-        let members = samples_if_observed(member_samples);
+        let members = gauge_sampler(member_samples);
         family("cluster_members", "Members by role and health", &members)?;
         family(
             "cluster_learner_lag_entries",
             "Number of Raft log entries by which a learner lags behind the leader",
-            &samples_if_observed(learner_lag_samples),
+            &gauge_sampler(learner_lag_samples),
         )?;
         family(
             "cluster_quota_used_ratio",
             "Size of the largest database divided by its quota; at 1 etcd rejects writes",
-            &samples_if_observed(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
+            &gauge_sampler(|gauges| gauges.quota_used.map_or_else(Vec::new, single_sample)),
         )?;
         for (name, help, value) in BACKUP_AND_TLS_GAUGES {
-            family(name, help, &samples_if_observed(|gauges| optional_sample(value(gauges))))?;
+            family(name, help, &gauge_sampler(|gauges| optional_sample(value(gauges))))?;
         }
         family(
             "cluster_phase",
             "Always 1; the phase label is the cluster's current phase",
-            &samples_if_observed(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
+            &gauge_sampler(|gauges| vec![(vec![("phase", gauges.phase.clone())], 1.0)]),
         )?;
         family(
             "cluster_waiting",
             "1 while the operator's next step for the cluster must wait; the reason label says why",
-            &samples_if_observed(|gauges| {
+            &gauge_sampler(|gauges| {
                 let waiting = gauges.waiting.iter();
                 waiting.map(|it| (vec![("reason", (*it).to_owned())], 1.0)).collect()
             }),
@@ -309,9 +312,9 @@ fn optional_sample(value: Option<i64>) -> Samples {
     value.map_or_else(Vec::new, |value| single_sample(value as f64))
 }
 
-fn samples_if_observed(
+fn gauge_sampler(
     values: impl Fn(&ClusterGauges) -> Samples,
-) -> impl Fn(&ClusterSeries) -> Samples {
+) -> impl Fn(&ClusterMetricsEntry) -> Samples {
     move |series| series.gauges.as_ref().map(&values).unwrap_or_default()
 }
 
@@ -331,8 +334,8 @@ fn encode_family(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,
-    clusters: &BTreeMap<ClusterKey, ClusterSeries>,
-    values: &dyn Fn(&ClusterSeries) -> Samples,
+    clusters: &BTreeMap<ClusterKey, ClusterMetricsEntry>,
+    values: &dyn Fn(&ClusterMetricsEntry) -> Samples,
 ) -> fmt::Result {
     let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
     for ((namespace, name), series) in clusters {

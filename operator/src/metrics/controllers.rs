@@ -34,7 +34,7 @@ impl QueueGauges {
     }
 
     /// Records whether `cluster` is waiting for an operator shard to manage it. Returns `true` if this is a change.
-    pub(crate) fn set_unmanaged(&self, cluster: &ClusterKey, is_unmanaged: bool) -> bool {
+    pub(crate) fn set_awaiting_shard(&self, cluster: &ClusterKey, is_unmanaged: bool) -> bool {
         let mut unmanaged = lock(&self.unmanaged);
         if is_unmanaged { unmanaged.insert(cluster.clone()) } else { unmanaged.remove(cluster) }
     }

@@ -25,7 +25,7 @@ pub(super) fn optional_backup_args(
     [
         retention_args(backup, effective_spec),
         cluster_creation_time_args(cluster),
-        find_existing_backup_args(attempt),
+        lookup_only_args(attempt),
         recovery_count_and_log_retention_args(cluster),
         compression_and_encryption_args(cluster),
     ]
@@ -54,7 +54,7 @@ fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
 }
 
 /// Returns `--only-found` if the attempt must look up an existing backup in the store instead of taking a snapshot.
-fn find_existing_backup_args(attempt: &BackupAttempt) -> Vec<String> {
+fn lookup_only_args(attempt: &BackupAttempt) -> Vec<String> {
     let flag = attempt.only_found.then(|| "--only-found".to_owned());
     flag.into_iter().collect()
 }

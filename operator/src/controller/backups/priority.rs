@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// How long scheduled backups must wait after an on-demand backup of the same cluster has tried to start. The on-demand
 /// backup retries every 2 s, so it keeps its priority until it starts.
-const ON_DEMAND_PRIORITY_TIMEOUT: Duration = Duration::from_secs(10);
+const ON_DEMAND_BACKUP_PRIORITY_TTL: Duration = Duration::from_secs(10);
 
 /// The on-demand backup that is waiting to start in each cluster, with the time of its last try.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl WaitingOnDemandBackups {
         is_scheduled: bool,
     ) -> Result<(), String> {
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        waiting.retain(|_, (_, asked)| asked.elapsed() < ON_DEMAND_PRIORITY_TIMEOUT);
+        waiting.retain(|_, (_, asked)| asked.elapsed() < ON_DEMAND_BACKUP_PRIORITY_TTL);
         if is_scheduled {
             return waiting.get(cluster).map_or(Ok(()), |(first, _)| Err(first.clone()));
         }
@@ -52,7 +52,7 @@ mod tests {
         let yielded = priority.check_backup_may_start(&demo, "nightly", true);
         assert_eq!(yielded, Err("manual".to_owned()));
         assert_eq!(priority.check_backup_may_start(&other, "nightly", true), Ok(()));
-        tokio::time::advance(ON_DEMAND_PRIORITY_TIMEOUT).await;
+        tokio::time::advance(ON_DEMAND_BACKUP_PRIORITY_TTL).await;
         assert_eq!(priority.check_backup_may_start(&demo, "nightly", true), Ok(()));
     }
 }

@@ -68,7 +68,7 @@ impl<'a> JoinSettings<'a> {
 
     /// Whether members outside this operator's control must trust the operator's peer CA for peer TLS to work. The user
     /// has to configure that CA on those members by hand.
-    fn must_external_members_trust_our_ca(&self, target: &DesiredCertificates<'_>) -> bool {
+    fn external_members_need_our_peer_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
             && self.has_peer_tls
@@ -81,7 +81,7 @@ impl<'a> JoinSettings<'a> {
         active: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
     ) -> bool {
-        self.must_external_members_trust_our_ca(target)
+        self.external_members_need_our_peer_ca(target)
             && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
     }
 
@@ -109,7 +109,7 @@ impl<'a> JoinSettings<'a> {
         ca_secret: &str,
     ) {
         let Some(state) = &mut certificates.state else { return };
-        if self.must_external_members_trust_our_ca(target) && !state.useless.is_empty() {
+        if self.external_members_need_our_peer_ca(target) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
                 "the cluster's CAs were lost, and the external members may not trust the new peer \
@@ -163,7 +163,7 @@ impl<'a> JoinSettings<'a> {
 impl CertificateReconciler<'_> {
     /// Returns the credentials for the etcd cluster that this cluster joins: `stored`, updated from the Secret in
     /// `spec.bootstrap.join.secretRef`. The second value is an error message if that Secret prevents the join.
-    pub(super) async fn next_join_credentials(
+    pub(super) async fn refresh_join_credentials(
         &self,
         stored: &JoinCredentials,
         active: Option<&ActiveCertificates>,

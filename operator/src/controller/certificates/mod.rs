@@ -44,7 +44,7 @@ const SECRETS_PER_CLUSTER: usize = 3;
 
 /// If a cluster has more TLS Secrets than this, the delay between retries of its certificate reconcile is one second
 /// per Secret. This limits the load on the API server, because each retry reads every Secret.
-const SLOW_RETRY_SECRET_COUNT: usize = 10;
+const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
 
 /// How soon the certificates need another reconcile.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -156,7 +156,7 @@ async fn reconcile_certs_unless_cached(
     let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
     if stability == CertStability::Lasting && secrets.count >= expected {
         context.memory.set_certificate_cache_ttl(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
-    } else if !settled && expected > SLOW_RETRY_SECRET_COUNT {
+    } else if !settled && expected > MAX_SECRETS_FOR_FAST_RETRY {
         let seconds = u64::try_from(expected).unwrap_or(u64::MAX);
         context.memory.set_certificate_cache_ttl(cluster, Duration::from_secs(seconds));
     }
@@ -267,7 +267,7 @@ impl CertificateReconciler<'_> {
             }
             (None, None) => &SETTINGS_WHILE_DISABLING_TLS,
         };
-        let (joined, join_problem) = self.next_join_credentials(&copy, before.as_ref()).await?;
+        let (joined, join_problem) = self.refresh_join_credentials(&copy, before.as_ref()).await?;
         // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
         let before = before.filter(|_| self.join.is_bootstrapped || joined.cas == copy.cas);
         let signers = self.ensure_cluster_cas().await?;
@@ -313,11 +313,11 @@ impl CertificateReconciler<'_> {
         }
         certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
         let settled = settled && certificates.users_without.is_empty();
-        Ok((certificates, self.stability(settled, &next, &target, policy)))
+        Ok((certificates, self.classify_certificate_stability(settled, &next, &target, policy)))
     }
 
     /// Decides how soon the certificates need another reconcile.
-    fn stability(
+    fn classify_certificate_stability(
         &self,
         is_settled: bool,
         active: &ActiveCertificates,
@@ -367,7 +367,7 @@ impl CertificateReconciler<'_> {
         let Some(current) = current else {
             return Ok(ActiveCertificates::issue_initial_with_policy(target, policy)?);
         };
-        let next = self.next_rotation_certificates(current, target, policy).await?;
+        let next = self.certificates_after_rotation_step(current, target, policy).await?;
         if *current != next && self.publish_certificates(current, target.signers).await?.has_changed
         {
             // The operator crashed before it updated the client Secrets, so the wait for clients starts now.

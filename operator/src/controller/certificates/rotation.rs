@@ -17,7 +17,7 @@ use crate::{
 
 impl CertificateReconciler<'_> {
     /// Returns the certificates for the next rotation step. An old CA stays trusted while any member still uses it.
-    pub(super) async fn next_rotation_certificates(
+    pub(super) async fn certificates_after_rotation_step(
         &self,
         before: &ActiveCertificates,
         target: &DesiredCertificates<'_>,

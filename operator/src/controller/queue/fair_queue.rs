@@ -96,7 +96,7 @@ struct NamespaceQueue {
 impl NamespaceQueue {
     /// Returns the key that decides which namespace goes next: its number of running reconciles, then the arrival of
     /// its oldest request. Returns `None` if the namespace cannot start a reconcile at this priority.
-    fn serving_order_key(&self, priority: Priority) -> Option<(usize, ArrivalNumber)> {
+    fn fairness_sort_key(&self, priority: Priority) -> Option<(usize, ArrivalNumber)> {
         let (ticket, _) = self.waiting[priority as usize].first_key_value()?;
         let has_room = self.running.has_room(priority, MAX_RUNNING_PER_NAMESPACE);
         has_room.then_some((self.running.all, *ticket))
@@ -210,7 +210,7 @@ impl FairQueue {
         }
     }
 
-    pub(super) fn next_timer(&self) -> Option<Instant> {
+    pub(super) fn next_scheduled_reconcile_time(&self) -> Option<Instant> {
         self.timers.first().map(|(at, _)| *at)
     }
 
@@ -229,7 +229,7 @@ impl FairQueue {
     }
 
     /// Returns how many clusters are waiting for a reconcile slot, and when the longest wait began.
-    pub(super) fn backlog_size_and_start(&self) -> (usize, Option<Instant>) {
+    pub(super) fn backlog_len_and_oldest_queued_at(&self) -> (usize, Option<Instant>) {
         (self.waiting_since.len(), self.waiting_since.values().next().copied())
     }
 
@@ -246,12 +246,12 @@ impl FairQueue {
         change: impl FnOnce(&mut NamespaceQueue) -> T,
     ) -> T {
         let queue = self.namespaces.entry(name.to_owned()).or_default();
-        let before = PRIORITIES.map(|priority| queue.serving_order_key(priority));
+        let before = PRIORITIES.map(|priority| queue.fairness_sort_key(priority));
         let result = change(queue);
         for (priority, before) in PRIORITIES.into_iter().zip(before) {
             let startable = &mut self.startable[priority as usize];
             before.and_then(|rank| startable.remove(&rank));
-            startable.extend(queue.serving_order_key(priority).map(|rank| (rank, name.to_owned())));
+            startable.extend(queue.fairness_sort_key(priority).map(|rank| (rank, name.to_owned())));
         }
         if queue.running.all == 0 && queue.waiting.iter().all(BTreeMap::is_empty) {
             self.namespaces.remove(name);
@@ -283,9 +283,9 @@ mod tests {
         for name in ["c", "a", "b", "c"] {
             queue.request(&key("n", name), Urgent, now);
         }
-        assert_eq!(queue.backlog_size_and_start(), (3, Some(now)));
+        assert_eq!(queue.backlog_len_and_oldest_queued_at(), (3, Some(now)));
         assert_eq!(start_all(&mut queue, now), ["c", "a", "b"].map(|name| key("n", name)));
-        assert_eq!(queue.backlog_size_and_start(), (0, None));
+        assert_eq!(queue.backlog_len_and_oldest_queued_at(), (0, None));
     }
 
     #[test]
@@ -329,7 +329,10 @@ mod tests {
         queue.request(&demo, Urgent, now);
         assert_eq!(queue.start_next(now, |_| false), None, "it is still running");
         queue.finish(&demo, Some((delay, Background)), now);
-        assert!(queue.next_timer().is_none() && queue.start_next(now, |_| false).is_some());
+        assert!(
+            queue.next_scheduled_reconcile_time().is_none()
+                && queue.start_next(now, |_| false).is_some()
+        );
         queue.finish(&demo, Some((delay, Background)), now);
         assert!(
             queue.start_next(now, |_| false).is_none()
@@ -360,6 +363,6 @@ mod tests {
         let started: Vec<_> = from_fn(|| queue.start_next(now, |it| it.1 == "down")).collect();
         assert_eq!(started.len(), MAX_RUNNING_RECONCILES / 2 + 1);
         assert!(started.contains(&key(0, "degraded")));
-        assert_eq!(queue.backlog_size_and_start().0, 1000 - MAX_RUNNING_RECONCILES / 2);
+        assert_eq!(queue.backlog_len_and_oldest_queued_at().0, 1000 - MAX_RUNNING_RECONCILES / 2);
     }
 }

@@ -81,9 +81,10 @@ impl WorkQueue {
                 let (began, work) = (Instant::now(), reconcile(key.clone()));
                 running.push(async move { (key, work.await.delay_and_priority(began.elapsed())) });
             }
-            let (depth, oldest) = self.lock().backlog_size_and_start();
+            let (depth, oldest) = self.lock().backlog_len_and_oldest_queued_at();
             gauges.set_backlog(depth, oldest);
-            let timer = OptionFuture::from(self.lock().next_timer().map(sleep_until));
+            let timer =
+                OptionFuture::from(self.lock().next_scheduled_reconcile_time().map(sleep_until));
             tokio::select! {
                 biased;
                 () = &mut shutdown => break,

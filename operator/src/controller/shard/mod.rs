@@ -245,7 +245,7 @@ pub(super) async fn reconcile_ownership(
             | ShardOwnershipDecision::Ignore
             | ShardOwnershipDecision::Release
     );
-    if context.gauges.set_unmanaged(&key, is_unmanaged)
+    if context.gauges.set_awaiting_shard(&key, is_unmanaged)
         && ownership == ShardOwnershipDecision::Unmanaged
     {
         let ((namespace, name), lease) = (&key, cluster.shard_lease());

@@ -199,7 +199,9 @@ impl ReconcileRound<'_> {
         };
         keep_permissions_of_invalid_users(users, &found, &mut target);
         let must_enable_auth = !found.enabled && !target.is_empty();
-        if must_enable_auth && let Some(blocked) = auth_blocker(observed, all_require_certs) {
+        if must_enable_auth
+            && let Some(blocked) = auth_blocked_condition(observed, all_require_certs)
+        {
             self.write_user_statuses(users, &blocked).await?;
             return Ok(Ok(UserSyncOutcome::Unsettled));
         }
@@ -299,7 +301,7 @@ fn keep_permissions_of_invalid_users(
 }
 
 /// Returns the condition to report on the EtcdUsers if etcd authentication cannot be enabled yet.
-fn auth_blocker(observed: &Observed, all_require_certs: bool) -> Option<UserCondition> {
+fn auth_blocked_condition(observed: &Observed, all_require_certs: bool) -> Option<UserCondition> {
     if !all_require_certs {
         let why = "the operator is still restarting the members so that they require client \
             certificates";

@@ -48,7 +48,7 @@ impl Executor<'_> {
             // The drill stays due.
             return Ok(observed.backups.as_ref().map(|it| it.drill.clone()).unwrap_or_default());
         }
-        existing.retain(|it| self.is_own_completed_backup(it));
+        existing.retain(|it| self.is_completed_backup_of_cluster(it));
         // Fall back to the newest EtcdBackup if the named one has been deleted.
         let named = existing.iter().find(|it| it.name_any() == backup);
         let completed = |it: &&EtcdBackup| it.status.as_ref()?.completed.clone();
@@ -93,7 +93,7 @@ impl Executor<'_> {
         })
     }
 
-    fn is_own_completed_backup(&self, backup: &EtcdBackup) -> bool {
+    fn is_completed_backup_of_cluster(&self, backup: &EtcdBackup) -> bool {
         let own = Some(self.desired.identity.namespace_name_and_uid());
         backup.status.as_ref().is_some_and(|it| it.completed.is_some() && it.cluster == own)
     }
