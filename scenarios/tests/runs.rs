@@ -96,8 +96,8 @@ fn fault_without_a_target_fails_a_strict_run() {
     let run = run_steps_strict("in 1s: kill a learner\nwait 2s");
     assert_eq!(
         run["reason"],
-        "the fault `kill a learner` found no target when it was due. With --strict, this fails \
-         the run, although the operator passed every check"
+        "the fault `kill a learner` found no target when it was due. The operator passed every \
+         check, but --strict fails a run that leaves something untested"
     );
 }
 

@@ -54,7 +54,7 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
     let expected = "mutant 0 at main.rs:4: `size != 0` is forced to false
     caught by first: ./main 2 3 1
 mutant 1 at main.rs:4: `size != 0` is forced to true
-    survived, because the mutation never took effect. The condition was not evaluated, or already had the forced value
+    survived, because the mutation never took effect. The tests never reached this condition, or the mutation never changed its value
 mutant 2 at main.rs:4: `healthy > size / 2` is forced to false
     caught by first: ./main 2 3 1
 mutant 3 at main.rs:4: `healthy > size / 2` is forced to true

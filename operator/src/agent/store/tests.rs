@@ -176,7 +176,7 @@ async fn failed_listing_rejects_the_store_unless_access_is_denied() {
     let wrong = with_configuration_hint(refused(StatusCode::BAD_REQUEST, wrong).await.unwrap_err());
     assert!(
         wrong.starts_with(
-            "the store rejected a request: set region in the store configuration. The error was: "
+            "the store rejected a request. In the store configuration, set region. The error was: "
         ),
         "{wrong}"
     );

@@ -115,9 +115,9 @@ fn a_duplicate_with_a_generated_name_is_caught() {
         Ok(())
     });
     let expected = "\
-the check failed when the controller was restarted after write 1 (create pods in default): \
+the check failed when the controller was restarted after write 1 (create pods in default):
 the restart led to a different cluster state \
-(- without the restart, + with it):
+(- without the restart, + with the restart)
 after the setup:
   Pod default/child-*****
 -   count: 1
