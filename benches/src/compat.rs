@@ -27,7 +27,7 @@ pub mod fleet {
 
 pub mod growth {
     #[deprecated]
-    pub use crate::growth::{ScalingCurve as Curve, measure_in_subprocess as in_a_process};
+    pub use crate::growth::{GrowthDimension as Curve, measure_in_subprocess as in_a_process};
 }
 
 pub mod idle {

@@ -12,7 +12,7 @@ use crate::idle::{IdleMeasurements, IdleOptions};
 
 /// The quantity that the `growth` benchmark increases from one measurement to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ScalingCurve {
+pub enum GrowthDimension {
     /// Vary the number of one-member clusters, each idle for ten minutes.
     Clusters,
     /// Vary the number of members of one cluster, which is idle for an hour.
@@ -21,7 +21,7 @@ pub enum ScalingCurve {
     Days,
 }
 
-impl ScalingCurve {
+impl GrowthDimension {
     const ALL: [Self; 3] = [Self::Clusters, Self::Members, Self::Days];
 
     fn name(self) -> &'static str {
@@ -55,10 +55,10 @@ impl ScalingCurve {
 /// # Errors
 ///
 /// Fails if a measurement fails or a file cannot be written.
-pub fn report(curves: &[ScalingCurve], output_dir: &Path) -> Result<(), Box<dyn Error>> {
+pub fn report(curves: &[GrowthDimension], output_dir: &Path) -> Result<(), Box<dyn Error>> {
     fs::create_dir_all(output_dir)
         .map_err(|error| format!("failed to create {}: {error}", output_dir.display()))?;
-    let chosen = ScalingCurve::ALL.into_iter();
+    let chosen = GrowthDimension::ALL.into_iter();
     for curve in chosen.filter(|curve| curves.is_empty() || curves.contains(curve)) {
         let mut points = Vec::new();
         println!("{}", table_header(curve));
@@ -106,7 +106,7 @@ pub fn measure_in_subprocess(idle: IdleOptions) -> Result<IdleMeasurements, Box<
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-fn table_header(curve: ScalingCurve) -> String {
+fn table_header(curve: GrowthDimension) -> String {
     format!(
         "{:>8} {:>10} {:>12} {:>12} {:>8} {:>12} {:>8} {:>16}",
         curve.name(),

@@ -6,7 +6,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use benches::{
     by_hand::{self, ScriptComparisonOptions},
-    growth::{self, ScalingCurve},
+    growth::{self, GrowthDimension},
     idle::{self, IdleOptions},
     scale::{self, ScaleOptions},
     served::{self, BinaryPaths},
@@ -39,7 +39,7 @@ enum Command {
     Growth {
         /// The curve to measure (default: all).
         #[arg(long, value_enum)]
-        only: Vec<ScalingCurve>,
+        only: Vec<GrowthDimension>,
         /// The directory for the JSON results.
         #[arg(long, default_value = "growth", value_name = "FOLDER")]
         out: PathBuf,

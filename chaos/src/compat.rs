@@ -12,7 +12,7 @@ use crate::{
         InvariantMonitor, no_write_storm::WriteRateTracker,
         ready_count_is_accurate::ReadyCountIsAccurate,
     },
-    mutants::{PlantedBug, PlantedBugInterceptor, card::BugScore},
+    mutants::{PlantedBug, PlantedBugInterceptor, card::BugDetectionResult},
     observation::{Condition, ForbiddenBehavior, MemberList, ObservedCluster},
     recorder::CallRecorder,
     targeting::{AwaitedClusterState, ClusterStateAtFault, FaultTarget, FaultVictim, OperatorCall},
@@ -216,7 +216,7 @@ impl Adapter {
     }
 }
 
-impl BugScore {
+impl BugDetectionResult {
     #[deprecated = "renamed to `summary_line`"]
     pub fn line(&self) -> String {
         self.summary_line()
@@ -507,9 +507,9 @@ impl PlantedBugInterceptor {
 }
 
 impl ReadyCountIsAccurate {
-    #[deprecated = "renamed to `longest_overcount`"]
+    #[deprecated = "renamed to `longest_overcount_time`"]
     pub fn longest(&self) -> Duration {
-        self.longest_overcount()
+        self.longest_overcount_time()
     }
 }
 
@@ -535,9 +535,9 @@ impl Traffic {
 }
 
 impl AwaitedClusterState {
-    #[deprecated = "renamed to `is_present_in`"]
+    #[deprecated = "renamed to `matches_observation`"]
     pub fn is_seen(self, look: &Observation) -> bool {
-        self.is_present_in(look)
+        self.matches_observation(look)
     }
 }
 
@@ -670,7 +670,7 @@ impl crate::world::CallCounts {
     }
 }
 
-impl crate::mutants::card::BugScore {
+impl crate::mutants::card::BugDetectionResult {
     #[deprecated = "renamed to `was_bug_detected`"]
     pub fn is_found(&self) -> bool {
         self.was_bug_detected()

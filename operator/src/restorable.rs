@@ -46,7 +46,7 @@ pub(crate) struct RestorableRevisions {
 }
 
 impl RestorableRevisions {
-    pub(crate) fn from_copies(mut copies: BackupAndVolumeRevisions) -> Self {
+    pub(crate) fn from_backups_and_volumes(mut copies: BackupAndVolumeRevisions) -> Self {
         copies.snapshots.sort_unstable();
         copies.log.sort_unstable();
         let mut log = copies.log.iter().peekable();
@@ -98,7 +98,7 @@ mod tests {
         let (snapshots, missing_snapshots, log) = (snapshots.into(), missing.into(), log.into());
         let copies =
             BackupAndVolumeRevisions { snapshots, missing_snapshots, log, volumes: Vec::new() };
-        RestorableRevisions::from_copies(copies)
+        RestorableRevisions::from_backups_and_volumes(copies)
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
                 volumes: volumes.into(),
                 ..BackupAndVolumeRevisions::default()
             };
-            RestorableRevisions::from_copies(copies).highest_revision()
+            RestorableRevisions::from_backups_and_volumes(copies).highest_revision()
         };
         assert_eq!(highest(&[]), Some((7, RecoverySource::Store)));
         assert_eq!(highest(&[2, 6]), Some((7, RecoverySource::Store)));

@@ -129,14 +129,14 @@ pub mod root {
         };
         pub mod card {
             pub use chaos::mutants::card::{
-                BugScore as Score, median_scenarios_to_detect as median_seeds,
+                BugDetectionResult as Score, median_scenarios_to_detect as median_seeds,
                 render_markdown as page,
             };
         }
         pub mod habit {
             pub use chaos::mutants::{
                 ExtraAction as Slip, ObservedObjects as Seen,
-                extra_action::run_extra_actions as live,
+                extra_action::inject_harmful_actions as live,
             };
         }
         pub mod table {

@@ -276,7 +276,7 @@ impl Fault {
     /// If the harness finds no target, the run does not fail. A fault that was scheduled for later waits for a target
     /// to appear. Any other fault is reported as untested.
     #[must_use]
-    pub fn picks_victim_at_injection(&self) -> bool {
+    pub fn has_random_target(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)
             || self.definition.damage == Some(DamageKind::StoreObject)
     }

@@ -17,7 +17,7 @@ impl Invariant for BackupsAreComplete {
         "the backup format, which requires the snapshot to be stored before its manifest"
     }
 
-    fn allow_for(&mut self, damage: DamageKind) -> bool {
+    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
         damage != DamageKind::StoreObject
     }
 

@@ -54,7 +54,7 @@ impl Invariant for BackupsMatchMetadata {
         "the operator's guarantee that a backup's contents match its name and annotations"
     }
 
-    fn allow_for(&mut self, damage: DamageKind) -> bool {
+    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
         self.is_store_damaged |= damage == DamageKind::StoreObject;
         true
     }

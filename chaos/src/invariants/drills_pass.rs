@@ -21,7 +21,7 @@ impl Invariant for DrillsPass {
 
     /// Returns `false`, which disables this invariant, if an injected fault damaged a backup file or an etcd database.
     /// A restore test is then expected to fail.
-    fn allow_for(&mut self, damage: DamageKind) -> bool {
+    fn still_applies_after(&mut self, damage: DamageKind) -> bool {
         !matches!(damage, DamageKind::StoreObject | DamageKind::Database)
     }
 

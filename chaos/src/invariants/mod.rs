@@ -64,7 +64,7 @@ pub trait Invariant {
 
     /// Tells the invariant that an injected fault has damaged data. Returns whether to keep checking the invariant.
     /// Return `false` if this damage can violate the invariant even when the operator is correct.
-    fn allow_for(&mut self, _damage: DamageKind) -> bool {
+    fn still_applies_after(&mut self, _damage: DamageKind) -> bool {
         true
     }
 }
@@ -176,7 +176,7 @@ impl InvariantMonitor {
 
     /// Disables, for the rest of the run, each invariant that `damage` can violate even with a correct operator.
     pub fn tolerate_damage(&mut self, damage: DamageKind) {
-        self.invariants.retain_mut(|invariant| invariant.allow_for(damage));
+        self.invariants.retain_mut(|invariant| invariant.still_applies_after(damage));
     }
 
     /// Stores a violation from any check. Returns `false`, storing nothing, if it is a duplicate or the list is full.

@@ -21,7 +21,7 @@ pub struct ReadyCountIsAccurate {
 impl ReadyCountIsAccurate {
     /// Returns the longest time for which the status counted too many ready members, even if that was no violation.
     #[must_use]
-    pub fn longest_overcount(&self) -> Duration {
+    pub fn longest_overcount_time(&self) -> Duration {
         self.claim.longest
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 #[derive(Clone, Debug, Serialize)]
-pub struct BugScore {
+pub struct BugDetectionResult {
     pub name: &'static str,
     pub story: &'static str,
     /// Whether scaling through 1, 3, 5, 3 and 1 members, with no faults injected, is enough to detect the bug.
@@ -23,7 +23,7 @@ pub struct BugScore {
     pub seconds: f64,
 }
 
-impl BugScore {
+impl BugDetectionResult {
     #[must_use]
     pub fn was_bug_detected(&self) -> bool {
         self.by_walk || self.seeds.is_some() || self.file.is_some()
@@ -49,7 +49,7 @@ impl BugScore {
 
 /// Returns the median number of generated scenarios needed to detect a bug. Counts only the bugs that fuzzing found.
 #[must_use]
-pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
+pub fn median_scenarios_to_detect(scores: &[BugDetectionResult]) -> Option<u64> {
     let mut seeds: Vec<u64> = scores.iter().filter_map(|score| score.seeds).collect();
     seeds.sort_unstable();
     seeds.get(seeds.len() / 2).copied()
@@ -58,7 +58,7 @@ pub fn median_scenarios_to_detect(scores: &[BugScore]) -> Option<u64> {
 /// Renders a Markdown page that shows which deliberately injected bugs the tests detected. `total_bugs` includes the
 /// bugs that were not tested. The page names `command` as the way to regenerate it.
 #[must_use]
-pub fn render_markdown(scores: &[BugScore], total_bugs: usize, command: &str) -> String {
+pub fn render_markdown(scores: &[BugDetectionResult], total_bugs: usize, command: &str) -> String {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let walk = scores.iter().filter(|score| score.by_walk).count();
     let median =
@@ -111,8 +111,8 @@ fn escape_table_cell(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn score(name: &'static str, by_walk: bool, seeds: Option<u64>) -> BugScore {
-        BugScore {
+    fn score(name: &'static str, by_walk: bool, seeds: Option<u64>) -> BugDetectionResult {
+        BugDetectionResult {
             name,
             story: "a | b",
             by_walk,

@@ -85,7 +85,7 @@ impl ObservedObjects {
 
 /// Runs a deliberately injected operator bug until the simulation ends. After each change in the API server, calls
 /// `rule` for every cluster. If `rule` returns an action, performs it with the operator's clients.
-pub async fn run_extra_actions(
+pub async fn inject_harmful_actions(
     rule: fn(&ObservedObjects) -> Option<ExtraAction>,
     world: World,
     operator: Operator,

@@ -43,7 +43,7 @@ impl ClusterStateAtFault {
         let Some(observed) = observed.filter(|observed| observed.resource.is_some()) else {
             return Self::NoCluster;
         };
-        let seen = |situation: AwaitedClusterState| situation.is_present_in(observed);
+        let seen = |situation: AwaitedClusterState| situation.matches_observation(observed);
         let desired = observed.resource.as_ref().map_or(0, |resource| resource.wanted);
         if observed.check_converged(desired).is_ok() {
             Self::Calm

@@ -39,7 +39,7 @@ impl AwaitedClusterState {
     ];
 
     #[must_use]
-    pub fn is_present_in(self, observed: &Observation) -> bool {
+    pub fn matches_observation(self, observed: &Observation) -> bool {
         let listed = || observed.newest_member_list().map(|(_, list)| list.members.iter());
         match self {
             Self::Learner => listed().is_some_and(|mut it| it.any(|member| member.learner)),
@@ -85,8 +85,8 @@ mod tests {
         }
         let cases = [&with_learner, &with_unstarted, &terminating, &leaderless];
         for (index, (text, situation)) in AwaitedClusterState::ALL.iter().enumerate() {
-            assert!(situation.is_present_in(cases[index]), "{text}");
-            assert!(!situation.is_present_in(&calm), "{text}");
+            assert!(situation.matches_observation(cases[index]), "{text}");
+            assert!(!situation.matches_observation(&calm), "{text}");
         }
     }
 }

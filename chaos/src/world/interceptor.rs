@@ -79,7 +79,7 @@ impl OperatorInterceptor {
 
     /// Subtracts from `calls` the requests that the operator made in another tenant's namespace.
     #[must_use]
-    pub fn without_neighbour_calls(&self, calls: &CallCounts) -> CallCounts {
+    pub fn exclude_other_tenant_calls(&self, calls: &CallCounts) -> CallCounts {
         calls.increase_since(&self.state.lock().neighbour_calls)
     }
 
@@ -352,7 +352,7 @@ mod tests {
         assert_eq!(interceptor.rule(&OutgoingCall { path, ..own.clone() }), Pass);
         assert_eq!(interceptor.rule(&own), DieAfter);
         let all = CallCounts { kubernetes: [(own.name, 2)].into(), ..CallCounts::default() };
-        assert_eq!(interceptor.without_neighbour_calls(&all).total_write_count(), 1);
+        assert_eq!(interceptor.exclude_other_tenant_calls(&all).total_write_count(), 1);
     }
 
     #[test]

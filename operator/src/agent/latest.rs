@@ -82,7 +82,7 @@ fn select_latest_state(
     let revisions =
         |backups: &[StoredBackup]| backups.iter().map(|it| it.manifest.revision).collect();
     let log = log_files_for_backup(&newest, &files.log);
-    let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
+    let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
         snapshots: revisions(&complete),
         missing_snapshots: revisions(&missing),
         log: log.iter().map(|(span, _)| (span.first, span.last)).collect(),

@@ -162,7 +162,7 @@ fn backup_times_after_log_gaps(
             log.get(&history).into_iter().flatten().map(|(span, _)| (span.first, span.last));
         let continued: BTreeSet<i64> = spans.clone().map(|(first, _)| first - 1).collect();
         let snapshots = of_history.iter().map(|it| it.manifest.revision).collect();
-        let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
+        let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
             snapshots,
             log: spans.collect(),
             ..BackupAndVolumeRevisions::default()

@@ -19,7 +19,7 @@ use super::{
     schema,
     version::DEFAULT_VERSION,
 };
-use crate::k8s::spec_filter::OverLimitSpec;
+use crate::k8s::spec_filter::OversizedSpec;
 
 /// The maximum number of members. Every write waits for a majority of the voters, so larger clusters are only slower.
 pub const MAX_CLUSTER_SIZE: u32 = 9;
@@ -162,7 +162,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         static SCHEMA: LazyLock<Value> = LazyLock::new(|| spec_schema(&EtcdCluster::crd()));
         let mut written = Value::deserialize(written)?;
         redact_secret_keys(&mut written);
-        let wants_encryption = OverLimitSpec::from_spec(&written)
+        let wants_encryption = OversizedSpec::from_spec(&written)
             .map_or_else(|| mentions_encryption(&written), |it| it.mentions_encryption);
         let mut input = ParsedSpec::parse(written, &SCHEMA);
         let version: Option<String> = input.take_field("version");
@@ -189,7 +189,7 @@ impl<'de> Deserialize<'de> for EtcdClusterSpec {
         spec.refused = input.collect_errors(|| spec.validation_errors());
         if spec.refused.is_empty() {
             // Members, backup pods and drills must all read the same scheduling fields.
-            spec.pod_template = spec.pod_template.with_normalized_field_locations();
+            spec.pod_template = spec.pod_template.with_spec_fields_moved_to_top_level();
         }
         spec.encryption_unclear = wants_encryption && !spec.refused.is_empty();
         Ok(spec)

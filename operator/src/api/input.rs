@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::SpecError;
-use crate::k8s::{quantity, spec_filter::OverLimitSpec};
+use crate::k8s::{quantity, spec_filter::OversizedSpec};
 
 /// Fields that are not trimmed, because surrounding whitespace may be intentional.
 const UNTRIMMED_FIELDS: [&str; 3] = ["key", "prefix", "subPath"];
@@ -62,7 +62,7 @@ fn strip_descriptions(schema: &mut Value) {
 
 impl ParsedSpec {
     pub(super) fn parse(raw_spec: Value, schema: &Value) -> Self {
-        if let Some(over_limit) = OverLimitSpec::from_spec(&raw_spec) {
+        if let Some(over_limit) = OversizedSpec::from_spec(&raw_spec) {
             let errors = vec![SpecError::for_unparsed_spec(&over_limit.message())];
             return Self { fields: Map::new(), errors };
         }

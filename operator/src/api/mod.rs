@@ -70,7 +70,7 @@ pub(crate) use encryption::{
     ENCRYPTED_SUFFIX, Recipient, SECRET_KEY_PREFIX, contains_age_secret_key, parse_recipients,
 };
 pub use encryption::{Encryption, InvalidRecipients};
-pub(crate) use flags::{render_flags, wal_bytes_above_default};
+pub(crate) use flags::{extra_wal_disk_bytes, render_flags};
 pub use join_status::JoinStatus;
 pub(crate) use maintenance::MaintenanceWindowState;
 pub use maintenance::{InvalidWindow, Maintenance, MaintenanceWindow};

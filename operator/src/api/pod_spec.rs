@@ -54,7 +54,7 @@ impl PodTemplate {
     /// Returns a copy with `podTemplate.spec.affinity` moved to `podTemplate.affinity`, and likewise for every other
     /// field that users may write in either place.
     #[must_use]
-    pub(crate) fn with_normalized_field_locations(&self) -> Self {
+    pub(crate) fn with_spec_fields_moved_to_top_level(&self) -> Self {
         if !TOP_LEVEL_POD_SPEC_FIELDS.iter().any(|field| self.spec.contains_key(*field)) {
             return self.clone();
         }
@@ -337,7 +337,7 @@ mod tests {
     fn top_level_fields_are_also_accepted_under_spec() {
         let template =
             template(json!({"priorityClassName": "high", "nodeSelector": {"disk": "ssd"}}));
-        let normalized = template.with_normalized_field_locations();
+        let normalized = template.with_spec_fields_moved_to_top_level();
         assert_eq!(normalized.priority_class_name.as_deref(), Some("high"));
         assert_eq!(normalized.node_selector["disk"], "ssd");
         assert!(normalized.spec.is_empty());

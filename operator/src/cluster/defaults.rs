@@ -3,7 +3,7 @@
 //! Invariants: a cluster keeps the defaults that it was created with, because a later release's defaults could harm it.
 //! Turning on compaction would discard history for good, and a quota below the database's size would block writes.
 
-use crate::api::{AutoCompactionMode, EtcdOptions, version::MAX_LEARNERS, wal_bytes_above_default};
+use crate::api::{AutoCompactionMode, EtcdOptions, extra_wal_disk_bytes, version::MAX_LEARNERS};
 
 /// Selects the default values for etcd options that the spec omits. Fixed when the cluster is created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl EtcdOptionDefaults {
         if [Self::Etcd, Self::Joined].contains(&self) {
             return options;
         }
-        let volume_bytes = volume_bytes - wal_bytes_above_default(&options.flags);
+        let volume_bytes = volume_bytes - extra_wal_disk_bytes(&options.flags);
         options.quota_backend_bytes.get_or_insert(default_backend_quota_bytes(volume_bytes));
         options.snapshot_count.get_or_insert(DEFAULT_SNAPSHOT_COUNT);
         options.compact_hash_check.get_or_insert(true);

@@ -19,7 +19,7 @@ use crate::{
     api::{EtcdClusterStatus, MemberStatus},
     execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
-    plan::{Action, Plan, Waiting, audit::audit, plan, stop_for_restore_precondition},
+    plan::{Action, Plan, Waiting, audit::audit, plan, precondition_for_restore_shutdown},
     report,
 };
 
@@ -182,7 +182,7 @@ impl ReconcileRound<'_> {
         }
         let (executor, observed) = (self.executor(), &observation.observed);
         let asked = plan.precondition_for_stopping_pods(self.desired, observed);
-        let asked = asked.into_iter().chain(stop_for_restore_precondition(plan, observed));
+        let asked = asked.into_iter().chain(precondition_for_restore_shutdown(plan, observed));
         if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);
         }

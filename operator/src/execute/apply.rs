@@ -183,7 +183,7 @@ impl Executor<'_> {
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
-        let annotation = services::CUSTOMIZATION_HASH_ANNOTATION;
+        let annotation = services::SERVICE_OVERRIDES_HASH_ANNOTATION;
         let customized = |it: &Service| it.annotations().get(annotation).cloned();
         let rendered = service["metadata"]["annotations"][annotation].as_str();
         if let Some(live) = live.filter(|it| customized(it).as_deref() != rendered) {

@@ -3,7 +3,7 @@
 //! The CRDs accept almost any spec, so one object could break the operator. Parsing a spec can take 200 times its size
 //! in memory. A spec that exceeds serde_json's recursion limit makes the whole list response unreadable.
 //!
-//! The filter replaces such a spec with a placeholder ([`OverLimitSpec`]), so that only that object is reported as
+//! The filter replaces such a spec with a placeholder ([`OversizedSpec`]), so that only that object is reported as
 //! invalid. The filter also empties the unused `managedFields`, because they mirror the spec's structure.
 //!
 //! Invariants: the filter streams, and buffers at most [`MAX_SPEC_BYTES`] however large the response is.
@@ -25,12 +25,12 @@ pub const MAX_SPEC_DEPTH: usize = 64;
 pub const MAX_SPEC_VALUES: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
-/// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OverLimitSpec`].
+/// The only JSON key of the placeholder that replaces an oversized spec. Its value is an [`OversizedSpec`].
 const OVERSIZED_SPEC_PLACEHOLDER_KEY: &str = "etcd.etcd.io/over-limit";
 
 /// Describes a spec that was too large or too deep to be parsed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OverLimitSpec {
+pub(crate) struct OversizedSpec {
     bytes: usize,
     depth: usize,
     values: usize,
@@ -38,7 +38,7 @@ pub(crate) struct OverLimitSpec {
     pub(crate) mentions_encryption: bool,
 }
 
-impl OverLimitSpec {
+impl OversizedSpec {
     /// Parses the placeholder that the filter puts in place of an oversized spec. Returns `None` for a normal `spec`.
     pub(crate) fn from_spec(spec: &Value) -> Option<Self> {
         Self::deserialize(spec.get(OVERSIZED_SPEC_PLACEHOLDER_KEY)?).ok()
@@ -150,7 +150,7 @@ struct BufferedJsonValue {
     is_spec: bool,
     text: Vec<u8>,
     depth: usize,
-    measured: OverLimitSpec,
+    measured: OversizedSpec,
 }
 
 impl BufferedJsonValue {
@@ -291,14 +291,14 @@ mod tests {
         assert_eq!(list["items"][1], json!({"spec": {"size": 3}}));
         for object in [&list["items"][0], &event["object"]] {
             assert_eq!(object["metadata"], json!({"managedFields": [], "name": "a"}));
-            let message = OverLimitSpec::from_spec(&object["spec"]).unwrap().message();
+            let message = OversizedSpec::from_spec(&object["spec"]).unwrap().message();
             assert_eq!(message, "spec is nested 5000 levels deep: the maximum is 64");
         }
     }
 
     #[test]
     fn the_limits_are_exact() {
-        let is_replaced = |spec: String| OverLimitSpec::from_spec(&filtered_spec(&spec)).is_some();
+        let is_replaced = |spec: String| OversizedSpec::from_spec(&filtered_spec(&spec)).is_some();
         let of_size = |bytes: usize| format!(r#"{{"a":"{}"}}"#, "x".repeat(bytes - 8));
         assert!(!is_replaced(of_size(MAX_SPEC_BYTES)) && is_replaced(of_size(MAX_SPEC_BYTES + 1)));
         assert!(!is_replaced(nested(MAX_SPEC_DEPTH)) && is_replaced(nested(MAX_SPEC_DEPTH + 1)));
@@ -312,7 +312,7 @@ mod tests {
     fn a_request_for_encryption_survives_the_replacement() {
         let mentions = |backup: &str| {
             let spec = filtered_spec(&format!(r#"{{"a":{},"backup":{backup}}}"#, nested(100)));
-            OverLimitSpec::from_spec(&spec).unwrap().mentions_encryption
+            OversizedSpec::from_spec(&spec).unwrap().mentions_encryption
         };
         assert!(mentions(r#"{"encryption":{}}"#) && mentions(r#"{"encrypt":"age1abc"}"#));
         assert!(!mentions(r#"{"schedule":"@daily"}"#));

@@ -53,7 +53,7 @@ pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
 pub(crate) use restore::{
     abort::is_restore_being_aborted,
-    in_place::{restored_cluster_id, stop_for_restore_precondition},
+    in_place::{precondition_for_restore_shutdown, restored_cluster_id},
 };
 pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;

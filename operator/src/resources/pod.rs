@@ -125,7 +125,7 @@ pub(super) fn member_pod_template(desired: &Desired) -> Value {
     let rendering = (RENDERING_VERSION_ANNOTATION.to_owned(), RENDERING_VERSION.to_string());
     let mut template = pod_template_with_annotations(desired, [hash, rendering].into());
     template["metadata"]["labels"][SERVING_LABEL] = json!("true");
-    select_linux_nodes(&mut template["spec"]["nodeSelector"]);
+    add_linux_node_selector(&mut template["spec"]["nodeSelector"]);
     add_default_anti_affinity(&mut template["spec"]["affinity"], desired);
     drift::remove_unset_fields(&mut template["spec"]);
     template
@@ -142,7 +142,7 @@ fn add_default_anti_affinity(affinity: &mut Value, desired: &Desired) {
 
 /// Adds `kubernetes.io/os: linux` to a node selector that has no OS label, because etcd images exist only for Linux.
 /// The label is not part of [`template_hash`], so adding it causes no rolling restart.
-pub(super) fn select_linux_nodes(selector: &mut Value) {
+pub(super) fn add_linux_node_selector(selector: &mut Value) {
     if selector[OS_LABEL].is_null() {
         selector[OS_LABEL] = json!("linux");
     }

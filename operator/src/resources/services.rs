@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The annotation with the hash of the user's customization of the client Service.
-pub(crate) const CUSTOMIZATION_HASH_ANNOTATION: &str = "etcd.etcd.io/customized";
+pub(crate) const SERVICE_OVERRIDES_HASH_ANNOTATION: &str = "etcd.etcd.io/customized";
 
 /// The headless Service behind the members' DNS names.
 #[must_use]
@@ -60,7 +60,7 @@ pub fn client_service(desired: &Desired) -> Value {
     add_user_metadata(&mut metadata, &user.metadata);
     if !user.is_default() {
         let hash = Sha1::digest(json!(user).to_string());
-        metadata["annotations"][CUSTOMIZATION_HASH_ANNOTATION] = json!(hex::encode(&hash[..8]));
+        metadata["annotations"][SERVICE_OVERRIDES_HASH_ANNOTATION] = json!(hex::encode(&hash[..8]));
     }
     let mut service = json!({
         "apiVersion": "v1",

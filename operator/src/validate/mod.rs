@@ -194,7 +194,7 @@ fn validate_without_template_hash(
         network_policy: spec.network_policy.clone(),
         client_service: spec.client_service.clone().unwrap_or_default(),
         claims: spec.storage.metadata.clone(),
-        pod_template: spec.pod_template.with_normalized_field_locations(),
+        pod_template: spec.pod_template.with_spec_fields_moved_to_top_level(),
         template_hash: String::new(),
         recovery_token: cluster.annotations().get(RECOVER_QUORUM_ANNOTATION).cloned(),
         followed: None,

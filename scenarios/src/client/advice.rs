@@ -12,7 +12,7 @@ use super::{
 use crate::oracles::advice::{RecommendedCommand, RecommendedCommandScheduler};
 
 impl User {
-    pub(crate) async fn update_simulated_user(
+    pub(crate) async fn configure_command_scheduler(
         &self,
         change: impl FnOnce(&mut RecommendedCommandScheduler),
     ) -> WorldResult {

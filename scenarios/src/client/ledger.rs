@@ -54,7 +54,7 @@ async fn run_lost_write_detector(
                         response.header().map_or((0, 0), |it| (it.revision(), it.cluster_id()));
                     ledger.lock().acknowledge(id, revision, cluster_id);
                 }
-                Ok(response) => ledger.lock().record_failed_compare(
+                Ok(response) => ledger.lock().record_failed_compare_and_swap(
                     write_id_from_failed_compare(&response),
                     clock.elapsed(),
                 ),

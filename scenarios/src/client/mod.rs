@@ -60,7 +60,7 @@ use crate::oracles::advice::RecommendedCommandScheduler;
 
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.
-pub(crate) const NON_CLUSTER_PVC_OWNER_NAMES: [&str; 2] =
+pub(crate) const AUXILIARY_PVC_NAME_PARTS: [&str; 2] =
     [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
 
 /// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.

@@ -42,7 +42,7 @@ impl User {
         self.create_neighbour(cluster, "deep", json!({"size": 0, "padding": nested})).await
     }
 
-    pub(crate) async fn create_hanging_neighbours(
+    pub(crate) async fn create_clusters_with_hanging_join(
         &self,
         cluster: &Cluster,
         count: u32,
@@ -66,7 +66,7 @@ impl User {
         Ok(())
     }
 
-    pub(crate) async fn create_neighbour_joining_cluster(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn attempt_join_from_other_namespace(&self, cluster: &Cluster) -> WorldResult {
         let service = format!("{}-client.{}.svc.cluster.local", cluster.name, self.namespace);
         self.create_neighbour(cluster, "joining", bootstrap_join_patch(&service)).await
     }

@@ -105,7 +105,7 @@ impl User {
     }
 
     /// Checks that continuous backup has archived the state that `record_restore_target` saved. Describes any gap.
-    pub(crate) async fn check_recovery_point_archived(
+    pub(crate) async fn check_restore_target_archived(
         &self,
         cluster: &str,
     ) -> UserResult<Option<String>> {
@@ -137,7 +137,10 @@ impl User {
     }
 
     /// Deletes all keys, compacts etcd, and requests a restore to the revision that `record_restore_target` saved.
-    pub(crate) async fn wipe_and_restore(&self, cluster: &Cluster) -> WorldResult {
+    pub(crate) async fn delete_all_keys_and_request_restore(
+        &self,
+        cluster: &Cluster,
+    ) -> WorldResult {
         let Some(revision) = self.restore_target.lock().as_ref().map(|it| it.revision) else {
             return Ok(());
         };

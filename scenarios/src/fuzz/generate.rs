@@ -17,7 +17,7 @@ use simulator::{
 
 use super::{
     generator::ScenarioGenerator,
-    neighbours::maybe_add_neighbours,
+    neighbours::maybe_add_other_tenant_clusters,
     side_activity::{self, SideActivity},
     swarm::FaultGenerator,
     theme::ScenarioTheme,
@@ -117,7 +117,7 @@ pub fn scenario(seed: u64, kinds: &[Fault]) -> Scenario {
         steps,
         finally: vec![Expectation::NoViolation],
     };
-    maybe_add_neighbours(scenario, seed)
+    maybe_add_other_tenant_clusters(scenario, seed)
 }
 
 fn random_cluster_settings(seed: Seed, theme: &ScenarioTheme, prefills_database: bool) -> Cluster {

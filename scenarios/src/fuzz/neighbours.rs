@@ -30,7 +30,7 @@ const NEIGHBOUR_CLUSTERS_PROBABILITY: f64 = 0.05;
 const HANGING_JOIN_CLUSTER_COUNT: u32 = 2;
 
 /// Occasionally extends the scenario's first step to create faulty EtcdClusters (*neighbours*) in another namespace.
-pub(super) fn maybe_add_neighbours(mut scenario: Scenario, seed: Seed) -> Scenario {
+pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed) -> Scenario {
     let mut random = seed.stream("neighbours");
     // An older CRD would prune the fields that keep the neighbours from starting members.
     if !random.random_bool(NEIGHBOUR_CLUSTERS_PROBABILITY)
@@ -89,7 +89,7 @@ mod tests {
         let text =
             "unscripted\ncluster demo: size 1, version 3.6.16\nstep \"a\"\ncreate the cluster\n";
         let plain = parse(text).expect("a scenario");
-        let all = (0..2_000).map(|seed| maybe_add_neighbours(plain.clone(), Seed(seed)));
+        let all = (0..2_000).map(|seed| maybe_add_other_tenant_clusters(plain.clone(), Seed(seed)));
         let changed: Vec<Scenario> = all.filter(|it| *it != plain).collect();
         assert!((60..140).contains(&changed.len()), "{}", changed.len());
         for scenario in &changed {

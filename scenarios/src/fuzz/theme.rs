@@ -145,7 +145,7 @@ static THEMES: [ScenarioTheme; THEME_COUNT] = [
     },
     // Migrate to external members, which run the original etcd version, and back.
     ScenarioTheme {
-        middle: |generator| Some(generator.migrate_out_and_back_step()),
+        middle: |generator| Some(generator.migrate_to_external_etcd_and_back_step()),
         may_upgrade: false,
         may_be_filled: false,
         ..BASE_PLAINTEXT_THEME

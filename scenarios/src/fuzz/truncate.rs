@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    report::POST_VIOLATION_PERIOD,
+    report::RUN_TIME_AFTER_VIOLATION,
     scenario::{Action, Instruction, Scenario, Span},
 };
 
@@ -39,7 +39,7 @@ pub(super) fn truncated_scenarios(
     scenario: &Scenario,
     violation: ScenarioPosition,
 ) -> Vec<Scenario> {
-    let mut left = Duration::from_secs(violation.after_s) + POST_VIOLATION_PERIOD;
+    let mut left = Duration::from_secs(violation.after_s) + RUN_TIME_AFTER_VIOLATION;
     let mut endings = Vec::new();
     let lines = scenario.steps.get(violation.step).into_iter().flat_map(|step| &step.instructions);
     for (index, line) in lines.enumerate() {

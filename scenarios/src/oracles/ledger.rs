@@ -62,7 +62,11 @@ impl WriteLedger {
     ///
     /// Each write builds on the previous value, so `stored_write` and its ancestors have survived. If the expected
     /// value stems from any other acknowledged writes, those are recorded as lost.
-    pub(crate) fn record_failed_compare(&mut self, stored_write: Option<WriteId>, now: Duration) {
+    pub(crate) fn record_failed_compare_and_swap(
+        &mut self,
+        stored_write: Option<WriteId>,
+        now: Duration,
+    ) {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
         let kept: BTreeSet<WriteId> = self.ancestry(stored_write).collect();
         let lost = self.ancestry(self.head).take_while(|id| !kept.contains(id));
@@ -118,7 +122,7 @@ mod tests {
     }
 
     fn losses_after(ledger: &mut WriteLedger, found: Option<WriteId>) -> Vec<(usize, i64, i64)> {
-        ledger.record_failed_compare(found, Duration::ZERO);
+        ledger.record_failed_compare_and_swap(found, Duration::ZERO);
         let losses = ledger.take_losses().into_iter();
         losses.map(|it| (it.count, it.oldest.revision, it.newest.revision)).collect()
     }

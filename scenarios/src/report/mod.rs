@@ -23,7 +23,7 @@ use crate::scenario::run_options::unexpected_pass_message;
 
 /// How long a fuzzing run continues after an invariant violation, to show the immediate effects. Minimized scenarios
 /// and failure diagrams end at the same point.
-pub(crate) const POST_VIOLATION_PERIOD: Duration = Duration::from_secs(3);
+pub(crate) const RUN_TIME_AFTER_VIOLATION: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -107,7 +107,7 @@ impl ScenarioRun<'_> {
             not_modelled: if is_stuck { self.find_simulator_limitation().await } else { None },
             unread: self.findings.unread,
             stopped_by: run_result.as_ref().err().and_then(|it| it.category),
-            overstated_ms: u64::try_from(self.findings.ready.longest_overcount().as_millis())
+            overstated_ms: u64::try_from(self.findings.ready.longest_overcount_time().as_millis())
                 .unwrap_or(u64::MAX),
         })
     }

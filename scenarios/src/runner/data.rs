@@ -41,7 +41,7 @@ impl ScenarioRun<'_> {
             Expectation::MomentStored { within } => {
                 let cluster = self.scenario.cluster.clone();
                 let lacks =
-                    async |user: &User| user.check_recovery_point_archived(&cluster.name).await;
+                    async |user: &User| user.check_restore_target_archived(&cluster.name).await;
                 self.poll_until_met(expectation, *within, lacks).await
             }
             Expectation::BackupReadable => {

@@ -249,7 +249,7 @@ impl ScenarioRun<'_> {
     }
 
     fn handle_missing_target(&mut self, fault: Fault, must_inject: bool) -> StepResult {
-        if fault.picks_victim_at_injection() && !must_inject {
+        if fault.has_random_target() && !must_inject {
             self.faults.postpone(fault);
             return Ok(());
         }
@@ -258,7 +258,7 @@ impl ScenarioRun<'_> {
         let there = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
         let reason = format!("`{fault}` found no target among the existing pods ({there})");
         self.add_fault_timeline_entry(format!("fault: {reason}"));
-        if must_inject && !fault.picks_victim_at_injection() {
+        if must_inject && !fault.has_random_target() {
             return Err(RunFailure::new(Verdict::Crash, reason));
         }
         self.record_fault_without_target(&fault);
@@ -300,6 +300,5 @@ fn can_inject_into(
     } else {
         observed.pods.iter().any(|pod| pod.uid == victim.uid && pod.running)
     };
-    (has_effect || !fault.picks_victim_at_injection())
-        && (definition.can_hit)(world, observed, victim)
+    (has_effect || !fault.has_random_target()) && (definition.can_hit)(world, observed, victim)
 }

@@ -31,7 +31,7 @@ pub use crate::report::run::{RunEvent, RunOutcome};
 use crate::{
     client::User,
     report::{
-        CheckCategory, POST_VIOLATION_PERIOD, StepReport, TimelineEntry, TimelineEntrySource,
+        CheckCategory, RUN_TIME_AFTER_VIOLATION, StepReport, TimelineEntry, TimelineEntrySource,
         UntestedFault, Verdict,
         run::{ClusterSnapshot, DiagramMarker, MarkerKind, RunRequest, SoakConfig},
     },
@@ -411,7 +411,7 @@ impl ScenarioRun<'_> {
         match self.monitor.violations().first() {
             Some(first)
                 if self.ends_when_broken
-                    && self.user.elapsed() > first.at + POST_VIOLATION_PERIOD =>
+                    && self.user.elapsed() > first.at + RUN_TIME_AFTER_VIOLATION =>
             {
                 Err(RunFailure::new(Verdict::Safety, first.to_string()))
             }

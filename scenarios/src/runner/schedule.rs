@@ -33,7 +33,7 @@ impl FaultStartCondition {
     fn is_met(self, now: Duration, observed: Option<&Observation>) -> bool {
         match self {
             Self::At(at) | Self::Again(at) => at <= now,
-            Self::When(situation) => observed.is_some_and(|it| situation.is_present_in(it)),
+            Self::When(situation) => observed.is_some_and(|it| situation.matches_observation(it)),
             Self::Postponed => true,
         }
     }

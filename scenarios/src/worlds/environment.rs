@@ -39,7 +39,7 @@ pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
 /// Fails if `environment` has a setting that `--world process` or `--world serve` cannot apply. For example, network
 /// latency can be set only with `--world sim`.
 #[cfg(target_os = "linux")]
-pub(super) fn check_real_time_support(
+pub(super) fn reject_unsupported_settings(
     world_name: &str,
     environment: &Environment,
     runs_our_operator: bool,
@@ -84,8 +84,9 @@ mod tests {
     #[test]
     fn error_quotes_the_unsupported_setting() {
         let environment = Environment { nodes: 5, two_operators: true, ..Environment::default() };
-        assert!(check_real_time_support("process", &environment, true).is_ok());
-        let error = check_real_time_support("serve", &environment, false).expect_err("a refusal");
+        assert!(reject_unsupported_settings("process", &environment, true).is_ok());
+        let error =
+            reject_unsupported_settings("serve", &environment, false).expect_err("a refusal");
         assert_eq!(
             error.0,
             "--world serve does not support the scenario line `two operators share a Lease`"

@@ -19,7 +19,7 @@ pub(super) fn spawn_planted_bug_tasks(
     let mut tasks = JoinSet::new();
     if let Some(BugMechanism::Besides(actions)) = request.planted.map(|bug| bug.how) {
         let (world, operator) = (world.clone(), operator.clone());
-        tasks.spawn(extra_action::run_extra_actions(actions, world, operator, NAMESPACE));
+        tasks.spawn(extra_action::inject_harmful_actions(actions, world, operator, NAMESPACE));
     }
     tasks
 }

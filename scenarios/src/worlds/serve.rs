@@ -13,7 +13,7 @@ use simulator::{
 };
 
 use super::{
-    environment::{check_real_time_support, world_options},
+    environment::{reject_unsupported_settings, world_options},
     process::NamespaceSandbox,
     simulated,
     simulated_pods::PodBackend,
@@ -29,7 +29,7 @@ pub(super) fn run(
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
-    check_real_time_support("serve", &surroundings.environment, false)?;
+    reject_unsupported_settings("serve", &surroundings.environment, false)?;
     let failed = |error: io::Error| world_setup_error("set up the test environment", error);
     let body = async |simulation: Simulation| {
         let options = world_options(surroundings, simulation.seed.derive("world"));

@@ -216,7 +216,9 @@ impl World for SimulatedWorld {
     }
 
     fn calls(&self) -> Option<CallCounts> {
-        Some(self.interceptor.without_neighbour_calls(&CallCounts::from(self.operator.counter())))
+        Some(
+            self.interceptor.exclude_other_tenant_calls(&CallCounts::from(self.operator.counter())),
+        )
     }
 
     fn crashed(&self) -> Option<String> {

@@ -219,7 +219,7 @@ pub mod schema {
     #[deprecated]
     pub use crate::schema::ScaleFieldOwnership as ScaleOwners;
     #[deprecated]
-    pub use crate::schema::{owns_field as owns, restore_times_if_unchanged as restore_times};
+    pub use crate::schema::{keep_timestamps_if_unchanged as restore_times, owns_field as owns};
 }
 
 pub mod selector {

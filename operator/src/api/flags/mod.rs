@@ -226,7 +226,7 @@ pub(super) fn conflicting_flags_error(flags: &BTreeMap<String, String>) -> Optio
 
 /// Returns the additional disk space, in bytes, that etcd needs if `max-wals` is above its default of 5. Each
 /// additional WAL file takes 64 MB.
-pub(crate) fn wal_bytes_above_default(flags: &BTreeMap<String, String>) -> i128 {
+pub(crate) fn extra_wal_disk_bytes(flags: &BTreeMap<String, String>) -> i128 {
     const DEFAULT_MAX_WALS: i128 = 5;
     let files = flag_value(flags, "max-wals").and_then(|value| value.parse::<i128>().ok());
     (files.unwrap_or(DEFAULT_MAX_WALS) - DEFAULT_MAX_WALS).clamp(0, 1 << 20) * 64_000_000
@@ -345,7 +345,7 @@ mod tests {
         assert!(why("tls-min-version", "1.2").contains("TLS1.2"));
         let alone = flag_map(&[("enable-lease-checkpoint-persist", "true")]);
         assert!(conflicting_flags_error(&alone).is_some_and(|why| why.contains("needs")));
-        assert_eq!(wal_bytes_above_default(&flag_map(&[("max-wals", "10")])), 320_000_000);
+        assert_eq!(extra_wal_disk_bytes(&flag_map(&[("max-wals", "10")])), 320_000_000);
         assert!(why("quota-backend-bytes", "1").contains("spec.options.quotaBackendBytes"));
         for managed in ["data-dir", "unsafe-no-fsync", "force-new-cluster", "max-wal"] {
             assert!(why(managed, "true").contains("flags are auth-token"), "{managed}");

@@ -349,7 +349,7 @@ fn advice_with_survivor(
     let warning = external_members_warning(identity, observed);
     let recover = format!("{}{warning}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
-    let restorable = RestorableRevisions::from_copies(BackupAndVolumeRevisions {
+    let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
@@ -394,7 +394,8 @@ fn advice_with_survivor(
 }
 
 fn backed_up_revision(observed: &Observed) -> Option<i64> {
-    RestorableRevisions::from_copies(backup_store_revisions(observed)).highest_revision_in_store()
+    RestorableRevisions::from_backups_and_volumes(backup_store_revisions(observed))
+        .highest_revision_in_store()
 }
 
 /// Returns the revisions known to be in the backup store, ignoring backups from before the last quorum recovery.

@@ -121,7 +121,7 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
 ///
 /// Stopping a pod whose PVC is being deleted would destroy its data. The cache may not show the deletion yet, so
 /// [`Precondition::MayStop`] asks the API server.
-pub(crate) fn stop_for_restore_precondition(
+pub(crate) fn precondition_for_restore_shutdown(
     plan: &Plan,
     observed: &Observed,
 ) -> Option<Precondition> {

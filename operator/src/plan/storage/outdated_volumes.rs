@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::{
-    api::wal_bytes_above_default,
+    api::extra_wal_disk_bytes,
     cluster::defaults::database_capacity_bytes,
     k8s::quantity,
     observe::{ClaimView, Observed},
@@ -74,7 +74,7 @@ pub(in crate::plan) fn database_size_if_too_large(
     let volume = quantity::to_whole_units(&desired.storage_size)?;
     let options = &desired.options;
     // etcd needs room for a second copy when it defragments or receives a snapshot.
-    let quota = database_capacity_bytes(volume - wal_bytes_above_default(&options.flags)) / 2;
+    let quota = database_capacity_bytes(volume - extra_wal_disk_bytes(&options.flags)) / 2;
     let fits = i128::from(largest) * 100 <= quota * MAX_QUOTA_PERCENT_FOR_SHRINK;
     (!fits && has_oversized_claim(desired, observed)).then_some(largest)
 }

@@ -30,8 +30,8 @@ use crate::{
     resources::{
         VELERO_EXCLUDE_LABEL, metadata_excluded_from_velero,
         pod::{
-            insert_optional_fields, push_to_array, restricted_security_context, scheduling_fields,
-            security_context, select_linux_nodes,
+            add_linux_node_selector, insert_optional_fields, push_to_array,
+            restricted_security_context, scheduling_fields, security_context,
         },
         tls,
     },
@@ -395,7 +395,7 @@ pub(super) fn base_pod_spec(member_template: &PodTemplate, store: &Store) -> Val
         push_to_array(&mut spec["volumes"], json!({"name": "store", "secret": secret}));
     }
     insert_optional_fields(&mut spec, scheduling_fields(member_template));
-    select_linux_nodes(&mut spec["nodeSelector"]);
+    add_linux_node_selector(&mut spec["nodeSelector"]);
     let mut tolerations = member_template.tolerations.clone();
     tolerations.extend(FAILED_NODE_TAINTS.map(|taint| Toleration {
         key: Some(taint.to_owned()),

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, fs, time::Duration};
 
 use chaos::{
     faults::Fault,
-    mutants::{PLANTED_BUGS, PlantedBug, card, card::BugScore},
+    mutants::{PLANTED_BUGS, PlantedBug, card, card::BugDetectionResult},
 };
 use serde_json::json;
 use simulator::determinism::real_monotonic_time;
@@ -146,7 +146,11 @@ impl PlantedBugSearch {
         }
     }
 
-    fn search_for_bug(&mut self, bug: &'static PlantedBug, options: &PlantedBugsArgs) -> BugScore {
+    fn search_for_bug(
+        &mut self,
+        bug: &'static PlantedBug,
+        options: &PlantedBugsArgs,
+    ) -> BugDetectionResult {
         let began = real_monotonic_time();
         let by_walk = self.try_detect_bug(bug, 0);
         let by_seed = (1..=options.seeds.unwrap_or(DEFAULT_SEED_COUNT))
@@ -164,7 +168,7 @@ impl PlantedBugSearch {
         let detection = by_walk.or(by_seed).or(by_file);
         let smallest = detection.as_ref().map(|detection| shrink_failing_scenario(detection, bug));
         let symptom = detection.map(|detection| detection.failed.symptom);
-        BugScore {
+        BugDetectionResult {
             name: bug.name,
             story: bug.story,
             by_walk: found_by_walk,
@@ -209,7 +213,7 @@ fn shrink_failing_scenario(detection: &RunThatDetectedBug, bug: &'static Planted
     shrink(&detection.scenario, MAX_SHRINK_ATTEMPTS, &mut fails).scenario
 }
 
-fn print_summary(options: &PlantedBugsArgs, scores: &[BugScore]) {
+fn print_summary(options: &PlantedBugsArgs, scores: &[BugDetectionResult]) {
     let found = scores.iter().filter(|score| score.was_bug_detected()).count();
     let median = card::median_scenarios_to_detect(scores);
     if options.json {

@@ -20,7 +20,8 @@ use crate::scenario::{
         },
         secure_join::{
             CONFIGURE_BACKUP_STORE, DELETE_JOIN_SETTINGS, ENABLE_EXTERNAL_PASSWORD,
-            REMOVE_EXTERNAL_PEER_CA_KEY, RUN_EXTERNAL_TLS_CLUSTER, TRUST_CLUSTER_PEER_CA,
+            MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA, REMOVE_EXTERNAL_PEER_CA_KEY,
+            RUN_EXTERNAL_TLS_CLUSTER,
         },
     },
     slot::SlotValue,
@@ -39,7 +40,7 @@ impl ScenarioGenerator {
     }
 
     /// Generates a step that adds external members, scales the EtcdCluster to 0, and then moves back, all under faults.
-    pub(in crate::fuzz) fn migrate_out_and_back_step(&mut self) -> Step {
+    pub(in crate::fuzz) fn migrate_to_external_etcd_and_back_step(&mut self) -> Step {
         let size = self.desired_size();
         let mut instructions =
             vec![ADD_EXTERNAL_MEMBERS.to_instruction_with_args([SlotValue::Number(size)])];
@@ -97,7 +98,7 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
         // The line before the approval expects that the members have joined.
         let refusal = expect_status_contains("peer.crt").into_iter();
         let at = approval - 1;
-        lines.splice(at..at, refusal.chain([TRUST_CLUSTER_PEER_CA.to_instruction()]));
+        lines.splice(at..at, refusal.chain([MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA.to_instruction()]));
         lines.insert(start + 1, REMOVE_EXTERNAL_PEER_CA_KEY.to_instruction());
     }
     if has_password {

@@ -22,7 +22,7 @@ pub(super) use self::fairness::check_scenario_is_passable;
 use self::spec::SpecGenerator;
 use super::{
     generate,
-    neighbours::maybe_add_neighbours,
+    neighbours::maybe_add_other_tenant_clusters,
     swarm::{FaultGenerator, environment},
 };
 use crate::{
@@ -76,7 +76,7 @@ pub(crate) fn generate_unscripted_scenario(seed: u64, kinds: &[Fault]) -> Scenar
         steps,
         finally: vec![Expectation::NoViolation],
     };
-    maybe_add_neighbours(scenario, seed)
+    maybe_add_other_tenant_clusters(scenario, seed)
 }
 
 struct UnscriptedScenarioGenerator {

@@ -159,7 +159,7 @@ impl RecoveryRequests {
     }
 
     /// Whether a restore or recovery that the user requested may still take effect and discard acknowledged writes.
-    pub(crate) fn has_open_request(&self) -> bool {
+    pub(crate) fn may_still_discard_writes(&self) -> bool {
         self.0.iter().any(RecoveryRequest::may_still_take_effect)
     }
 
@@ -202,7 +202,7 @@ impl RecoveryRequests {
     }
 
     /// Returns a violation unless the user has requested a restore or recovery that permits this loss of writes.
-    pub(crate) fn check_loss(&self, loss: &WriteLoss) -> Option<Violation> {
+    pub(crate) fn check_loss_is_allowed(&self, loss: &WriteLoss) -> Option<Violation> {
         let mut accepted = self.0.iter().filter(|it| it.rejected_at.is_none());
         if accepted.clone().any(|it| it.allows_loss(loss)) {
             return None;

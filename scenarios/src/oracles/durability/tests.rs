@@ -19,7 +19,7 @@ fn requests_with(kind: RecoveryRequestKind, floor: Option<i64>) -> RecoveryReque
 fn violation(requests: &RecoveryRequests, revision: i64) -> Option<&'static str> {
     let write = AcknowledgedWrite { revision, sent: Duration::ZERO };
     let loss = WriteLoss { at: Duration::from_secs(99), count: 1, oldest: write, newest: write };
-    requests.check_loss(&loss).map(|it| it.invariant)
+    requests.check_loss_is_allowed(&loss).map(|it| it.invariant)
 }
 
 fn observation_at<'a>(
@@ -96,7 +96,7 @@ fn reusing_volumes_revokes_the_permission_to_start_empty() {
 fn clients_resume_once_a_restore_is_withdrawn() {
     let (mut open, same) = (requests_with(RecoveryRequestKind::Restore, None), lineage("1f", 0));
     open.update_request_states(&observation_at(1, &same, None));
-    assert!(open.has_open_request(), "the restore may have started");
+    assert!(open.may_still_discard_writes(), "the restore may have started");
     open.update_request_states(&observation_at(30, &same, None));
-    assert!(!open.has_open_request());
+    assert!(!open.may_still_discard_writes());
 }

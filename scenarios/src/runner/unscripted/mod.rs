@@ -103,7 +103,8 @@ impl ScenarioRun<'_> {
         self.allowed_cluster_id_changes += u32::from(self.oracles.requests.has_pending_restore());
         let is_serving = self.oracles.has_recent_acknowledged_write(observed.at);
         let is_there = observed.resource.is_some() || !observed.others.is_empty();
-        let can_resume = self.traffic.is_none() && !self.oracles.requests.has_open_request();
+        let can_resume =
+            self.traffic.is_none() && !self.oracles.requests.may_still_discard_writes();
         if is_serving && is_there && can_resume {
             // After a quorum recovery, etcd reuses the revisions of lost writes.
             self.highest_revision = 0;

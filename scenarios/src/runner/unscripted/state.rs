@@ -104,7 +104,7 @@ impl OracleState {
         // Losses first: a request closes as soon as the ledger has seen its result.
         let losses = self.ledger.iter().flat_map(|ledger| ledger.lock().take_losses());
         let mut violations: Vec<_> =
-            losses.filter_map(|it| self.requests.check_loss(&it)).collect();
+            losses.filter_map(|it| self.requests.check_loss_is_allowed(&it)).collect();
         violations.extend(self.spec.find_spec_violation(observed, &self.object, has_fault));
         let is_running = |it: &ObservedCluster| {
             it.condition_status("Available") == Some(true)

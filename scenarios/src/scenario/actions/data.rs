@@ -124,7 +124,7 @@ pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
         Ok(())
     },
     data: DataEffect::GoesBack,
-    act: |user, cluster, _| Box::pin(user.wipe_and_restore(cluster)),
+    act: |user, cluster, _| Box::pin(user.delete_all_keys_and_request_restore(cluster)),
     ..ACTION_DEFAULTS
 };
 

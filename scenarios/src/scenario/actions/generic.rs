@@ -144,7 +144,7 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
-        Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
     },
     ..STATUS_ADVICE_ACTION_DEFAULTS
 };
@@ -157,7 +157,7 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
-        Box::pin(user.update_simulated_user(move |reader| reader.set_policy(Some(policy))))
+        Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
     },
     ..STATUS_ADVICE_ACTION_DEFAULTS
 };
@@ -166,7 +166,7 @@ pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
     meaning: "from now on the user ignores the commands that status conditions recommend (the \
          default)",
-    act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.set_policy(None))),
+    act: |user, _, _| Box::pin(user.configure_command_scheduler(|reader| reader.set_policy(None))),
     ..STATUS_ADVICE_ACTION_DEFAULTS
 };
 
@@ -174,6 +174,8 @@ pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinitio
     words: "rerun the last advised command",
     meaning: "the user repeats the last command that a status condition recommended, even if it is \
          no longer recommended",
-    act: |user, _, _| Box::pin(user.update_simulated_user(|reader| reader.repeat_last_command())),
+    act: |user, _, _| {
+        Box::pin(user.configure_command_scheduler(|reader| reader.repeat_last_command()))
+    },
     ..STATUS_ADVICE_ACTION_DEFAULTS
 };

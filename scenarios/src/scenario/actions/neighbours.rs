@@ -43,7 +43,9 @@ pub(crate) static CREATE_CLUSTERS_WITH_HANGING_JOIN: ActionDefinition = ActionDe
     words: "create a hanging neighbour <times> times",
     meaning: "creates this many EtcdClusters in another namespace. Each tries to join an etcd \
         endpoint that accepts connections but never answers",
-    act: |user, cluster, it| Box::pin(user.create_hanging_neighbours(cluster, it.number_arg())),
+    act: |user, cluster, it| {
+        Box::pin(user.create_clusters_with_hanging_join(cluster, it.number_arg()))
+    },
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
@@ -52,6 +54,6 @@ pub(crate) static ATTEMPT_JOIN_FROM_OTHER_NAMESPACE: ActionDefinition = ActionDe
     meaning: "another tenant creates an EtcdCluster in its own namespace, and points \
         `spec.bootstrap.join` at the cluster under test. This is an unauthorized attempt to add a \
         member",
-    act: |user, cluster, _| Box::pin(user.create_neighbour_joining_cluster(cluster)),
+    act: |user, cluster, _| Box::pin(user.attempt_join_from_other_namespace(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };

@@ -7,7 +7,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &RUN_EXTERNAL_TLS_CLUSTER,
     &ENABLE_EXTERNAL_PASSWORD,
     &REMOVE_EXTERNAL_PEER_CA_KEY,
-    &TRUST_CLUSTER_PEER_CA,
+    &MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA,
     &DELETE_JOIN_SETTINGS,
     &STOP_TRUSTING_EXTERNAL_CA,
     &CONFIGURE_BACKUP_STORE,
@@ -57,7 +57,7 @@ pub(crate) static REMOVE_EXTERNAL_PEER_CA_KEY: ActionDefinition = ActionDefiniti
     ..ACTION_DEFAULTS
 };
 
-pub(crate) static TRUST_CLUSTER_PEER_CA: ActionDefinition = ActionDefinition {
+pub(crate) static MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA: ActionDefinition = ActionDefinition {
     words: "make the external members trust the cluster's peer CA",
     meaning: "the user configures the external members to also trust the EtcdCluster's peer CA, \
         and restarts those members one at a time",

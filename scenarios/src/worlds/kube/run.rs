@@ -35,7 +35,7 @@ use super::{
     world::KubeWorld,
 };
 use crate::{
-    client::{NON_CLUSTER_PVC_OWNER_NAMES, User},
+    client::{AUXILIARY_PVC_NAME_PARTS, User},
     report::{
         TimelineEntry, TimelineEntrySource, Verdict,
         run::{EventSink, RunEvent, RunOutcomeWithTrace, RunRequest},
@@ -110,7 +110,7 @@ async fn run_with_cleanup(
         eprintln!("kept namespace {} for inspection", namespace.name);
     } else {
         let cleaned = tokio::select! {
-            cleaned = namespace.clean_up(&scenario.cluster.name, &NON_CLUSTER_PVC_OWNER_NAMES, adapter) => cleaned,
+            cleaned = namespace.clean_up(&scenario.cluster.name, &AUXILIARY_PVC_NAME_PARTS, adapter) => cleaned,
             () = signals.next() => Err(format!("cleanup was interrupted, so namespace {} was left behind. \
                  Delete the test's remaining objects with kubectl", namespace.name)),
         };

@@ -110,7 +110,7 @@ impl ReadyCountChecker {
         };
         results.samples += 1;
         let evidence = self.rule.judge(sample);
-        results.max_overcount = results.max_overcount.max(self.rule.longest_overcount());
+        results.max_overcount = results.max_overcount.max(self.rule.longest_overcount_time());
         // Report a continuous violation only once.
         if let Some(evidence) = evidence.clone().filter(|_| !self.violated) {
             let (invariant, at) = (self.rule.name(), sample.at);

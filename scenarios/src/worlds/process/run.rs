@@ -22,7 +22,7 @@ use crate::{
     report::run::{EventSink, RunOutcomeWithTrace, RunRequest},
     scenario::kubernetes_setup::SERVICE_MESH_SENTENCE,
     worlds::{
-        environment::{check_real_time_support, world_options},
+        environment::{reject_unsupported_settings, world_options},
         in_process_operator, simulated,
         simulated_pods::PodBackend,
         third_party::ThirdPartyOperator,
@@ -39,7 +39,7 @@ pub fn run(
     events: EventSink<'_>,
 ) -> Result<RunOutcomeWithTrace, WorldSetupError> {
     let surroundings = &request.scenario.surroundings;
-    check_real_time_support("process", &surroundings.environment, third_party.is_none())?;
+    reject_unsupported_settings("process", &surroundings.environment, third_party.is_none())?;
     if surroundings.installed.mesh {
         let what = format!(
             "--world process does not support the scenario line `{SERVICE_MESH_SENTENCE}`. Remove \

@@ -68,7 +68,7 @@ impl PathSegment {
             Self::Where { path, equal, value: expected } => items()
                 .filter(|item| {
                     let found = path.iter().try_fold(*item, |item, name| item.get(name));
-                    found.is_some_and(|found| (unquoted_text(found) == *expected) == *equal)
+                    found.is_some_and(|found| (json_to_plain_text(found) == *expected) == *equal)
                 })
                 .collect(),
         }
@@ -76,7 +76,7 @@ impl PathSegment {
 }
 
 /// Formats `value` as text: the contents of a JSON string, or the JSON encoding of any other type.
-pub(crate) fn unquoted_text(value: &Value) -> String {
+pub(crate) fn json_to_plain_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

@@ -13,10 +13,10 @@ mod types;
 
 pub use crate::compat::schema::*;
 pub use ownership::{
-    ApplyError, Conflict, Manager, ScaleFieldOwnership, TypeMismatch, apply, owns_field,
-    restore_times_if_unchanged, track_update,
+    ApplyError, Conflict, Manager, ScaleFieldOwnership, TypeMismatch, apply,
+    keep_timestamps_if_unchanged, owns_field, track_update,
 };
 pub use patch::{PatchError, json_patch, merge_patch, strategic_merge_patch};
 pub use structural::{ErrorKind, FieldError, SchemaError, StructuralSchema};
 pub use types::{Scalar, TypeSchema};
-pub(crate) use types::{recorded_schemas, referenced_schema_name};
+pub(crate) use types::{builtin_openapi_schemas, referenced_schema_name};

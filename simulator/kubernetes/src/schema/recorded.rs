@@ -7,8 +7,8 @@ use jiff::{Span, Timestamp};
 use serde_json::{Value, json};
 
 use super::{
-    Manager, StructuralSchema, TypeSchema, apply, json_patch, merge_patch,
-    restore_times_if_unchanged, strategic_merge_patch, track_update,
+    Manager, StructuralSchema, TypeSchema, apply, json_patch, keep_timestamps_if_unchanged,
+    merge_patch, strategic_merge_patch, track_update,
 };
 
 const RECORDED_CRD_SCENARIOS: &str = include_str!("recorded/custom_resources.json");
@@ -161,7 +161,7 @@ fn replace_managed_fields(before: Option<&Value>, found: &Value, expected: &Valu
     settled["metadata"]["managedFields"] = found["metadata"]["managedFields"].clone();
     if let Some(before) = before {
         // The real API server keeps the old timestamps if nothing else changed.
-        restore_times_if_unchanged(before, &mut settled);
+        keep_timestamps_if_unchanged(before, &mut settled);
     }
     settled
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::{format_elapsed, format_seconds, markup::escape_markup};
 use crate::{
-    report::{POST_VIOLATION_PERIOD, Report, Verdict},
+    report::{RUN_TIME_AFTER_VIOLATION, Report, Verdict},
     scenario::Scenario,
 };
 use run_log::RunLog;
@@ -69,7 +69,7 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
 
 /// Returns a copy of `report` that ends just after its first violation. `None` if the run did not go on past that.
 fn truncate_at_violation(report: &Report) -> Option<Report> {
-    let took = report.violations.first()?.at + POST_VIOLATION_PERIOD;
+    let took = report.violations.first()?.at + RUN_TIME_AFTER_VIOLATION;
     if report.took <= took {
         return None;
     }

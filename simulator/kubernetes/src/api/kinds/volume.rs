@@ -11,7 +11,7 @@ use super::{
     Kind, age, array_items, ensure_object, join_with_commas_or, non_empty_str_or, set_if_empty,
 };
 use crate::{
-    api::{Resource, jsonpath::unquoted_text},
+    api::{Resource, jsonpath::json_to_plain_text},
     object::{Meta, add_finalizer},
 };
 
@@ -78,7 +78,7 @@ pub(super) fn displayed_phase(object: &Value) -> &str {
 }
 
 pub(super) fn storage_size_table_cell(value: &Value) -> String {
-    if value.is_null() { String::new() } else { unquoted_text(value) }
+    if value.is_null() { String::new() } else { json_to_plain_text(value) }
 }
 
 /// Formats access modes as kubectl abbreviates them, such as `RWO`.

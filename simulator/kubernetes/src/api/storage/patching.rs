@@ -62,7 +62,7 @@ impl ApiServer {
         let manager = field_manager_for(writer, resource, subresource);
         let mut tracked = schema::track_update(live, object, &manager, &self.type_schema(resource));
         if let Some(live) = live {
-            schema::restore_times_if_unchanged(live, &mut tracked);
+            schema::keep_timestamps_if_unchanged(live, &mut tracked);
         }
         tracked
     }

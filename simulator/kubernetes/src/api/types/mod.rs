@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use simulator_net::determinism::run_with_fixed_entropy;
 
 use super::wire::protobuf;
-use crate::schema::{recorded_schemas, referenced_schema_name};
+use crate::schema::{builtin_openapi_schemas, referenced_schema_name};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum GoType {
@@ -83,13 +83,13 @@ impl TypeTable {
 
     fn from_openapi() -> Self {
         let mut types = Self::default();
-        for (name, schema) in &recorded_schemas().definitions {
+        for (name, schema) in &builtin_openapi_schemas().definitions {
             if let Some(properties) = schema["properties"].as_object() {
                 let go_struct = go_struct_from_schema(name, schema, properties);
                 types.structs.insert(name.as_str().into(), go_struct);
             }
         }
-        let kinds = recorded_schemas().kinds.iter();
+        let kinds = builtin_openapi_schemas().kinds.iter();
         let roots = kinds.map(|(kind, name)| (kind.clone(), GoType::Struct(name.as_str().into())));
         types.roots = roots.collect();
         types

@@ -110,7 +110,7 @@ impl ApiServer {
         let drops_managers = kind.is_none() && !is_built_in(r) && !body_has_type_meta(call);
         let tracked = if drops_managers { &Value::Null } else { &written };
         owners.copy_owners_to_object(tracked, &r.api_version(), &mut object);
-        schema::restore_times_if_unchanged(live, &mut object);
+        schema::keep_timestamps_if_unchanged(live, &mut object);
         writer.tracked = true;
         Ok(self.update_object(&writer, r, "", object)?.object)
     }

@@ -178,7 +178,7 @@ fn field_value(object: &Value, path: &str) -> String {
     match jsonpath::get_field(object, path) {
         Some(Value::Null) | None if flag => "false".to_owned(),
         Some(Value::Null) | None => String::new(),
-        Some(other) => jsonpath::unquoted_text(other),
+        Some(other) => jsonpath::json_to_plain_text(other),
     }
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use super::response::Reply;
 use crate::{
     api::{ApiError, ApiResult, ApiServer, Resource, custom::ServedCrdVersion},
-    schema::{recorded_schemas, referenced_schema_name},
+    schema::{builtin_openapi_schemas, referenced_schema_name},
 };
 
 impl ApiServer {
@@ -56,7 +56,8 @@ impl ApiServer {
                     add_schema_and_references(object_meta, &mut schemas);
                 }
                 None => {
-                    let name = recorded_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
+                    let name =
+                        builtin_openapi_schemas().kinds.get(&(r.api_version(), r.kind.to_string()));
                     name.into_iter().for_each(|name| add_schema_and_references(name, &mut schemas));
                 }
             }
@@ -78,7 +79,7 @@ impl ApiServer {
 }
 
 fn add_schema_and_references(name: &str, schemas: &mut Map<String, Value>) {
-    let schema = recorded_schemas().definitions.get(name);
+    let schema = builtin_openapi_schemas().definitions.get(name);
     if let Some(schema) = schema.filter(|_| !schemas.contains_key(name)) {
         schemas.insert(name.to_owned(), schema.clone());
         add_referenced_schemas(schema, schemas);
@@ -102,7 +103,7 @@ fn crd_openapi_schema_name(resource: &Resource) -> String {
 fn crd_openapi_schema(resource: &Resource, version: &ServedCrdVersion) -> Value {
     let mut schema = version.openapi.clone();
     crate::api::metadata::ensure_object(&mut schema["properties"])
-        .extend(recorded_schemas().object.clone());
+        .extend(builtin_openapi_schemas().object.clone());
     schema["x-kubernetes-group-version-kind"] = json!([group_version_kind(resource)]);
     schema
 }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
-    api::{custom::PrinterColumn, jsonpath::unquoted_text, kinds::Kind},
+    api::{custom::PrinterColumn, jsonpath::json_to_plain_text, kinds::Kind},
     object::Meta,
 };
 
@@ -80,7 +80,9 @@ fn printer_column_cell(now: Timestamp, column: &PrinterColumn, object: &Value) -
             number.as_i64().map_or_else(|| Value::Number(number.clone()), Value::from)
         }
         ("integer" | "number" | "boolean", [first, ..]) if !first.is_string() => (*first).clone(),
-        (_, all) => all.iter().copied().map(unquoted_text).collect::<Vec<_>>().join(" ").into(),
+        (_, all) => {
+            all.iter().copied().map(json_to_plain_text).collect::<Vec<_>>().join(" ").into()
+        }
     }
 }
 

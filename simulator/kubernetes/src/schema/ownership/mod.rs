@@ -128,7 +128,7 @@ pub fn track_update(
 
 /// If `new` differs from `live` only in its `managedFields` timestamps, copies the timestamps from `live` into `new`.
 /// The two objects are then equal, so the caller can skip the write.
-pub fn restore_times_if_unchanged(live: &Value, new: &mut Value) {
+pub fn keep_timestamps_if_unchanged(live: &Value, new: &mut Value) {
     if !compare::equal_except_metadata(live, new) {
         // Fast path: most writes change the content, so the managers need not be decoded.
         return;

@@ -22,7 +22,7 @@ pub(crate) struct BuiltinSchemas {
 }
 
 /// Returns the schemas of the built-in kinds, parsing them on first use.
-pub(crate) fn recorded_schemas() -> &'static BuiltinSchemas {
+pub(crate) fn builtin_openapi_schemas() -> &'static BuiltinSchemas {
     static PARSED_SCHEMAS: OnceLock<BuiltinSchemas> = OnceLock::new();
     PARSED_SCHEMAS.get_or_init(|| run_with_fixed_entropy(parse_schemas))
 }

@@ -16,7 +16,7 @@ use std::{
 
 use serde_json::Value;
 
-pub(crate) use builtin_schemas::{recorded_schemas, referenced_schema_name};
+pub(crate) use builtin_schemas::{builtin_openapi_schemas, referenced_schema_name};
 
 /// The merge rules for the fields of one Kubernetes kind.
 #[derive(Clone, Debug)]
@@ -34,10 +34,10 @@ impl TypeSchema {
     #[must_use]
     pub fn builtin(group: &str, kind: &str) -> Self {
         static BUILTIN_TYPE_SCHEMAS: LazyLock<BTreeMap<String, TypeSchema>> = LazyLock::new(|| {
-            let kinds = recorded_schemas().kinds.iter();
+            let kinds = builtin_openapi_schemas().kinds.iter();
             let kinds = kinds.map(|((api_version, kind), name)| {
                 let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
-                let schema = &recorded_schemas().definitions[name];
+                let schema = &builtin_openapi_schemas().definitions[name];
                 (format!("{group} {kind}"), open_api::builtin_type_schema(schema))
             });
             kinds.collect()

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::{
     ListMapKey, MergeShape, PatchStrategy, Scalar, TypeNode, TypeSchema, UndeclaredFieldPolicy,
-    builtin_schemas::{recorded_schemas, referenced_schema_name},
+    builtin_schemas::{builtin_openapi_schemas, referenced_schema_name},
 };
 
 /// Timestamp fields that appear in a serialized object even when they are unset. OpenAPI marks them as optional, but
@@ -61,12 +61,12 @@ fn go_zero_value(schema: &Value) -> Value {
 
 fn resolve_ref(schema: &Value) -> &Value {
     referenced_schema_name(schema)
-        .and_then(|name| recorded_schemas().definitions.get(name))
+        .and_then(|name| builtin_openapi_schemas().definitions.get(name))
         .unwrap_or(schema)
 }
 
 fn add_standard_object_fields(fields: &mut BTreeMap<String, Arc<TypeNode>>) {
-    let common = recorded_schemas().object.iter();
+    let common = builtin_openapi_schemas().object.iter();
     fields.extend(common.map(|(name, schema)| (name.clone(), build_type_node(schema, false))));
 }
 
