@@ -74,7 +74,10 @@ fn every_prefix_reaches_the_rule_or_action_that_it_names() {
         let log = String::from_utf8(output.expect("the program starts").stderr).expect("UTF-8");
         let name = prefix["reaches"].as_str().expect("a name");
         let is_logged = |field| log.contains(&format!(" {field}={name:?}"));
-        assert!(is_logged("rule") || is_logged("action"), "`{name}` is not reached by:\n{text}");
+        assert!(
+            ["rule", "action", "waiting"].into_iter().any(is_logged),
+            "`{name}` is not reached by:\n{text}"
+        );
     }
 }
 

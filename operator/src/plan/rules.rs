@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use super::{
     Action, Cluster, Plan, Waiting,
     membership::{
-        evacuate, external_members, external_removal, grow, peer_urls, replace, replace_volumes,
-        shrink,
+        corruption, evacuate, external_members, external_removal, grow, peer_urls, replace,
+        replace_volumes, shrink,
     },
     names::{GROW_VOLUMES, OTHER_RULES, RECOVER},
     outcome::RuleOutcome,
@@ -88,7 +88,7 @@ const RULES: [(&str, RuleWithQuorum, Option<RuleWithoutQuorum>); 25] = [
     ),
     ("promote learners", grow::reconcile_learners, None),
     ("replace members whose data is lost", replace::remove_member_with_lost_data, None),
-    ("disarm CORRUPT alarms", |cluster, _| replace::clear_corrupt_alarm(cluster), None),
+    ("disarm CORRUPT alarms", |cluster, _| corruption::clear_corrupt_alarm(cluster), None),
     (
         "delete the PVCs of removed members",
         |cluster, _| shrink::delete_leftover_claim(cluster),
@@ -141,7 +141,10 @@ pub(super) fn next_step(
     now: Timestamp,
 ) -> (RuleOutcome, Option<&'static str>) {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    let guard = |action| evacuate::prevent_data_loss_on_restart(desired, observed, action);
+    let guard = |action| {
+        let action = corruption::block_scaling_during_alarm(cluster, action)?;
+        evacuate::prevent_data_loss_on_restart(desired, observed, action)
+    };
     match recover::finish_recovery(cluster, now) {
         RuleOutcome::Settled => {}
         RuleOutcome::Act(action) => {

@@ -149,6 +149,8 @@ pub enum Waiting {
     /// A rollout waits for the removal of the external `members`, whose minor version differs from the spec's.
     /// `command` approves that removal, and is set only during a join that has no approval yet.
     RemovalBeforeRollout { members: String, command: Option<String> },
+    /// Members are not added or removed while etcd has a `CORRUPT` alarm.
+    CorruptAlarm,
 }
 
 /// The category of a wait, which decides how it is reported in the conditions.
@@ -275,6 +277,15 @@ impl Waiting {
             Self::QuorumAtRisk { step, refusal } => {
                 ("QuorumAtRisk", Fault, message!("not safe to {step}: {refusal}"))
             }
+            Self::CorruptAlarm => (
+                "DataCorrupt",
+                Fault,
+                message!(
+                    "etcd has raised a CORRUPT alarm. The operator does not scale the cluster or replace \
+                     volumes until the alarm is cleared, because that could destroy the only intact \
+                     copy of the data. For the next steps, run `kubectl etcd manual DataCorrupt`"
+                ),
+            ),
             Self::Leftovers { member, what } => (
                 "WaitingForCleanup",
                 Step,

@@ -1,12 +1,16 @@
-//! Tests the replacement of several corrupt members.
+//! Tests the replacement of corrupt members, and what waits during a CORRUPT alarm.
 
+use jiff::SignedDuration;
 use operator::{
-    observe::{DroppedMemberDataRetention, Observed},
-    plan::Action,
+    observe::{CorruptionVerdict, DroppedMemberDataRetention, Observed},
+    plan::{Action, Waiting, plan},
     validate::Desired,
 };
 
-use super::{deleted_claims::audited_action, sketch::read};
+use super::{
+    deleted_claims::audited_action,
+    sketch::{NOW, read},
+};
 
 /// Builds a cluster with a healthy leader and followers in the given states.
 fn with_followers(states: &[&str]) -> (Desired, Observed) {
@@ -48,4 +52,65 @@ fn the_alarm_of_a_removed_member_stays_while_another_member_is_corrupt() {
         report.errors = vec!["memberID:3054 alarm:CORRUPT ".to_owned()];
     }
     assert_eq!(audited_action(&desired, &observed), None);
+}
+
+fn raise_inconclusive_alarm(observed: &mut Observed) {
+    for report in observed.reports.values_mut().flatten() {
+        report.errors = vec!["alarm:CORRUPT ".to_owned()];
+    }
+    observed.corruption = CorruptionVerdict::Unclear;
+}
+
+#[test]
+fn the_volume_of_a_deleted_pvc_is_retained_while_an_alarm_blocks_its_replacement() {
+    let (desired, mut observed) = with_followers(&["\n claim 1 gone"]);
+    raise_inconclusive_alarm(&mut observed);
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::KeepVolume { ordinal: 1, .. })), "{action:?}");
+}
+
+#[test]
+fn a_dead_voter_can_be_scaled_away_once_the_corrupt_member_is_known() {
+    let (mut desired, mut observed) = with_followers(&["corrupt", "", "", "down"]);
+    desired.size = 3;
+    let verdict = observed.corruption.clone();
+    raise_inconclusive_alarm(&mut observed);
+    assert_eq!(audited_action(&desired, &observed), None);
+    observed.corruption = verdict;
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::RemoveMember { ordinal: 4, .. })), "{action:?}");
+}
+
+#[test]
+fn voters_are_neither_added_nor_removed_during_an_inconclusive_alarm() {
+    for (size, more) in [(3, ""), (3, "demo-2 learner"), (1, "")] {
+        let (desired, mut observed) = read(&format!(
+            "want {size} on 3.5.26 bootstrapped\n demo-0 leader\n demo-1 voter\n {more}"
+        ));
+        assert!(audited_action(&desired, &observed).is_some(), "{size} {more}");
+        raise_inconclusive_alarm(&mut observed);
+        let plan = plan(&desired, &observed, NOW);
+        assert_eq!(
+            (plan.action, plan.waiting),
+            (None, Some(Waiting::CorruptAlarm)),
+            "{size} {more}"
+        );
+    }
+}
+
+#[test]
+fn the_volume_of_a_single_differing_member_is_retained_if_another_voter_is_newer() {
+    for (newest, is_retained) in [(2, true), (1, false)] {
+        let (desired, mut observed) = with_followers(&["corrupt", ""]);
+        for (ordinal, claim) in &mut observed.claims {
+            let age = SignedDuration::from_hours(if *ordinal == newest { 1 } else { 2 });
+            claim.created = Some(NOW - age);
+        }
+        let action = audited_action(&desired, &observed).expect("an action");
+        assert_eq!(
+            matches!(action, Action::KeepVolume { ordinal: 1, .. }),
+            is_retained,
+            "{action}"
+        );
+    }
 }

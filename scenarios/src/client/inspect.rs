@@ -73,6 +73,12 @@ impl User {
         pod.member.iter().map(|it| it.id).chain(on_disk.map(|it| it.member)).collect()
     }
 
+    pub(crate) fn pod_has_bit_flip(&self, pod: &ObservedPod) -> bool {
+        let victim = FaultVictim { pod: pod.name.clone(), ..FaultVictim::default() };
+        let mut disks = self.world.pods().into_iter().flat_map(|pods| pods.disks_of_pod(&victim));
+        disks.any(|disk| disk.has_bit_flip())
+    }
+
     /// Returns the files in the simulated S3 bucket and on the backup volume, by path. Empty outside a simulation.
     pub(crate) fn read_backup_store(&self) -> Vec<(String, Bytes)> {
         let mut objects = self.world.pods().map(|pods| pods.bucket_objects()).unwrap_or_default();

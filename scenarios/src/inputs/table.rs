@@ -117,7 +117,7 @@ pub(crate) struct ActionOnOtherObject {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioPrefix {
-    /// The operator's planner rule or action that `lines` should trigger. A test checks that it is triggered.
+    /// The planner rule, action or waiting reason that `lines` should trigger. A test checks that it is triggered.
     #[expect(dead_code, reason = "only `tests/unscripted.rs` reads it, from the file")]
     pub(crate) reaches: String,
     /// A merge patch for the spec that the cluster is created with.

@@ -311,6 +311,9 @@ prefixes:
   - reaches: disarm CORRUPT alarms
     spec: {size: 3, options: {flags: {corrupt-check-time: 30s}}}
     lines: [wait 10s, flip a bit in the database of a follower, wait 30s]
+  - reaches: CorruptAlarm
+    spec: {size: 2, options: {flags: {corrupt-check-time: 30s}}}
+    lines: [wait 10s, flip a bit in the database of the leader, wait 1m, "patch the spec with {size: 3}", wait 5s]
   # The random operations then overlap with the replacement.
   - reaches: replace outdated volumes
     spec: {size: 3, storage: {size: 2Gi}, maintenance: null}

@@ -179,11 +179,17 @@ impl Disk {
         (content.dirs, content.files) = (dirs, files);
     }
 
+    /// Whether a simulated bit flip has corrupted any etcd database on this disk.
+    #[must_use]
+    pub fn has_bit_flip(&self) -> bool {
+        self.map_data_dirs(|dir| dir.damaged).contains(&true)
+    }
+
     /// Returns a copy of this disk with its simulated bit flips repaired. If there are none, returns a handle to this
     /// disk instead of a copy.
     #[must_use]
     pub fn without_bit_flips(&self) -> Self {
-        if !self.map_data_dirs(|dir| dir.damaged).contains(&true) {
+        if !self.has_bit_flip() {
             return self.clone();
         }
         let copy = self.duplicate();

@@ -1,5 +1,6 @@
 //! Rules that add, promote, replace and remove members.
 
+pub(super) mod corruption;
 pub(super) mod data_loss;
 pub(super) mod deleted_claim;
 pub(super) mod evacuate;

@@ -7,13 +7,12 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{data_loss, steps};
+use super::{corruption, data_loss, steps};
 use crate::{
-    etcd::{MemberStatusResponse, exit_cause::ExitCause},
-    observe::{ClaimView, CorruptionVerdict, Observed, PodView},
+    etcd::exit_cause::ExitCause,
+    observe::{ClaimView, Observed, PodView},
     plan::{
-        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome,
-        pods::restart, recovery::recover,
+        Action, Cluster, RemovalReason, RestartReason, Waiting, outcome::RuleOutcome, pods::restart,
     },
     validate::Desired,
 };
@@ -44,7 +43,7 @@ pub(in crate::plan) fn remove_member_with_lost_data(
             waiting = waiting.or(Some(Waiting::QuorumAtRisk { step, refusal }));
             continue;
         }
-        if let Some(retain) = retain_corrupt_member_volume(cluster) {
+        if let Some(retain) = corruption::retain_minority_volume(cluster) {
             return RuleOutcome::Act(retain);
         }
         if cluster.observed.leader() == Some(member.id)
@@ -56,40 +55,6 @@ pub(in crate::plan) fn remove_member_with_lost_data(
         return RuleOutcome::Act(Action::RemoveMember { ordinal, id: member.id, why });
     }
     waiting.map_or(RuleOutcome::Settled, RuleOutcome::Wait)
-}
-
-/// Returns the managed members whose data differs from the majority's, by ordinal.
-fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
-    let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
-    cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
-}
-
-/// If several members seem corrupt, protects their volumes from deletion, one per call. Corruption can spread through a
-/// leader's snapshot. So the majority may be the corrupt side, and these volumes may hold the only intact data.
-fn retain_corrupt_member_volume(cluster: &Cluster<'_>) -> Option<Action> {
-    let corrupt = corrupt_ordinals(cluster);
-    if corrupt.len() < 2 {
-        return None;
-    }
-    corrupt.into_iter().find_map(|ordinal| {
-        let claim = cluster.observed.claims.get(&ordinal)?;
-        (claim.bound && claim.kept.is_none()).then(|| recover::retain_volume(ordinal, claim))
-    })
-}
-
-/// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
-/// member that it names was removed, or if no member is corrupt. It stays while another member is known to be corrupt.
-pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
-    if !corrupt_ordinals(cluster).is_empty() {
-        return RuleOutcome::Settled;
-    }
-    let reports = cluster.observed.all_reports();
-    let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
-    let members = cluster.members.values().chain(&cluster.others);
-    let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
-    let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
-    let gone = alarmed.find(|id| nobody_is || is_gone(*id));
-    gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
 }
 
 /// Restarts a pod in which etcd can never start. There are three cases: the PVC was deleted before the pod ran; a new

@@ -110,6 +110,9 @@ impl ScenarioRun<'_> {
         let began = self.user.elapsed();
         self.poll_until_done(expectation, async |run| {
             let (observed, resource) = run.observed_cluster()?;
+            if let Some(dead_end) = run.corruption_without_majority(observed, resource) {
+                return Ok(dead_end);
+            }
             // While it rejects the spec, the operator does not finish a resize or a join. Nor does it finish a join
             // before an edit that waits for the maintenance window.
             let join_waits = !observed.others.is_empty()
@@ -154,8 +157,29 @@ impl ScenarioRun<'_> {
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> ExpectationProgress {
-        self.find_unrecoverable_state(observed, resource)
+        self.corruption_without_majority(observed, resource)
+            .or_else(|| self.find_unrecoverable_state(observed, resource))
             .unwrap_or_else(|| describe_stuck_operator(resource))
+    }
+
+    /// Detects a reported corruption that only the user can resolve, because the managed voters' hashes are inconclusive.
+    fn corruption_without_majority(
+        &self,
+        observed: &Observation,
+        resource: &ObservedCluster,
+    ) -> Option<ExpectationProgress> {
+        degraded_reason(resource).filter(|reason| *reason == "DataCorrupt")?;
+        let voters = observed.newest_member_list()?.1.voter_ids();
+        let is_voter =
+            |pod: &&ObservedPod| pod.member.as_ref().is_some_and(|it| voters.contains(&it.id));
+        let external = observed.others.iter().filter(is_voter).count();
+        let managed = observed.pods.iter().filter(is_voter);
+        let corrupt = managed.filter(|pod| self.user.pod_has_bit_flip(pod)).count();
+        let intact = voters.len().checked_sub(external + corrupt)?;
+        let (larger, smaller) = (intact.max(corrupt), intact.min(corrupt));
+        let is_conclusive = larger == voters.len() || larger > voters.len() / 2 && smaller > 0;
+        let why = "the members' data differs, and no majority shows which is correct";
+        (!is_conclusive).then(|| DeadEnd(why.to_owned()))
     }
 
     fn find_unrecoverable_state(

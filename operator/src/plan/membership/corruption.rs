@@ -1,0 +1,90 @@
+//! Protects the intact copies of the data during a `CORRUPT` alarm, and disarms the alarm afterwards.
+//!
+//! A new member copies the leader's data, even if that is corrupt. A majority of equal hashes can therefore be wrong.
+
+use jiff::SignedDuration;
+
+use crate::{
+    etcd::MemberStatusResponse,
+    observe::CorruptionVerdict,
+    plan::{
+        Action, Cluster, DataLoss, RemovalReason, Waiting, outcome::RuleOutcome, recovery::recover,
+    },
+};
+
+/// The PVCs of the initial members are normally all created within this period.
+const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1);
+
+/// Rejects `action` during a `CORRUPT` alarm if it could change which data the majority has. Adding a voter could give
+/// the corrupt data a majority, and a planned removal could delete the only intact copy.
+pub(in crate::plan) fn block_scaling_during_alarm(
+    cluster: &Cluster<'_>,
+    action: Action,
+) -> Result<Action, Waiting> {
+    let Cluster { desired, observed, .. } = cluster;
+    let has_alarm = observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm);
+    if !has_alarm || !could_change_majority(cluster, &action) {
+        return Ok(action);
+    }
+    // A member whose PVC was deleted cannot be replaced now, and an eviction would destroy its copy.
+    recover::retain_volume_of_deleted_pvc(desired, observed, None).ok_or(Waiting::CorruptAlarm)
+}
+
+fn could_change_majority(cluster: &Cluster<'_>, action: &Action) -> bool {
+    use RemovalReason::{DataLost, ScaleDown, VolumeOutdated};
+    let voters = || cluster.voters().map(|(_, voter)| voter).chain(cluster.external_voters());
+    let is_voter = |id| voters().any(|it| it.id == id);
+    // Replacing a corrupt member waits for voters that are down, so those must stay removable.
+    let responds = |id| cluster.observed.report_by_id(id).is_some();
+    match *action {
+        Action::AddLearner { .. } | Action::Promote { .. } => true,
+        Action::RemoveMember { id, why: ScaleDown | VolumeOutdated, .. } => {
+            is_voter(id) && (responds(id) || corrupt_ordinals(cluster).is_empty())
+        }
+        Action::RemoveMember { id, why: DataLost(DataLoss::VolumeGoing), .. }
+        | Action::RemoveOther { id, .. } => is_voter(id) && responds(id),
+        _ => false,
+    }
+}
+
+/// Returns the managed members whose data differs from the majority's, by ordinal.
+fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
+    let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
+    cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
+}
+
+/// Retains the volumes of the members that differ from the majority, one per call, if corruption may have spread.
+/// These volumes may then hold the only intact data. Signs of that are several differing members, or a voter that
+/// joined after the differing one.
+pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
+    let corrupt = corrupt_ordinals(cluster);
+    corrupt.iter().find_map(|&ordinal| {
+        let claim = cluster.observed.claims.get(&ordinal)?;
+        let may_be_intact = corrupt.len() > 1 || has_newer_voter(cluster, ordinal);
+        (may_be_intact && claim.bound && claim.kept.is_none())
+            .then(|| recover::retain_volume(ordinal, claim))
+    })
+}
+
+/// Whether any voter joined after the member `ordinal`, judging by the age of their PVCs.
+fn has_newer_voter(cluster: &Cluster<'_>, ordinal: u32) -> bool {
+    let created = |ordinal| cluster.observed.claims.get(&ordinal)?.created;
+    let newest = cluster.voters().filter_map(|(ordinal, _)| created(ordinal)).max();
+    let times = newest.zip(created(ordinal));
+    times.is_some_and(|(newest, own)| newest.duration_since(own) > INITIAL_PVC_CREATION_PERIOD)
+}
+
+/// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
+/// member that it names was removed, or if no member is corrupt. It stays while another member is known to be corrupt.
+pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
+    if !corrupt_ordinals(cluster).is_empty() {
+        return RuleOutcome::Settled;
+    }
+    let reports = cluster.observed.all_reports();
+    let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
+    let members = cluster.members.values().chain(&cluster.others);
+    let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
+    let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
+    let gone = alarmed.find(|id| nobody_is || is_gone(*id));
+    gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
+}
