@@ -43,8 +43,8 @@ impl ReconcileMemory {
     #[must_use]
     pub fn cached_corruption_verdict(&self, cluster: &EtcdCluster) -> CorruptionVerdict {
         self.with_cluster_memory(cluster, |state| {
+            state.corruption.take_if(|it| it.since.elapsed() >= CORRUPTION_VERDICT_TTL);
             let cached = state.corruption.as_ref();
-            let cached = cached.filter(|it| it.since.elapsed() < CORRUPTION_VERDICT_TTL);
             cached.map_or(CorruptionVerdict::NotAsked, |it| it.corruption.clone())
         })
     }
@@ -63,5 +63,24 @@ impl ReconcileMemory {
                 });
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::tests::demo_memory;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unchanged_verdict_expires_and_is_cached_again() {
+        let (memory, demo) = demo_memory();
+        for _comparison in 0..2 {
+            for _reconcile in 0..2 {
+                memory.cache_corruption_verdict(&demo, &CorruptionVerdict::Unclear);
+                assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::Unclear);
+                tokio::time::advance(CORRUPTION_VERDICT_TTL / 2).await;
+            }
+            assert_eq!(memory.cached_corruption_verdict(&demo), CorruptionVerdict::NotAsked);
+        }
     }
 }
