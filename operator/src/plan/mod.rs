@@ -291,9 +291,7 @@ fn plan_known_membership(
         return Plan::wait(Waiting::OtherCluster { expected: expected.to_owned(), found });
     }
     if external_members::external_members_formed_new_cluster(observed, members) {
-        let why = waiting::EXTERNALS_REBOOTSTRAPPED_MESSAGE;
-        let (trouble, advice) = (None, None);
-        return Plan::wait(Waiting::MembershipUnknown { why: why.to_owned(), trouble, advice });
+        return Plan::wait(Waiting::ExternalClusterRecreated);
     }
     let Some(cluster) = Cluster::from_membership(desired, observed, members) else {
         return wait_for_peer_url_repair(desired, observed, members);

@@ -24,13 +24,6 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// `legacy_messages::reported_restore_failure` looks for this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
 
-/// The `why` of [`Waiting::MembershipUnknown`] if the external members have formed a new cluster. It is the whole
-/// message, because a majority does respond in that case.
-pub(super) const EXTERNALS_REBOOTSTRAPPED_MESSAGE: &str = "the external members probably lost \
-    their volumes and bootstrapped again. They have less data than this EtcdCluster's members and \
-    no longer list them as peers. The operator makes no changes. Stop the external members, or \
-    point clients at this EtcdCluster";
-
 /// The reason why the planner cannot make progress right now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
@@ -151,6 +144,8 @@ pub enum Waiting {
     RemovalBeforeRollout { members: String, command: Option<String> },
     /// Members are not added or removed while etcd has a `CORRUPT` alarm.
     CorruptAlarm,
+    /// The external members lost their data and bootstrapped a new cluster with the same ID.
+    ExternalClusterRecreated,
 }
 
 /// The category of a wait, which decides how it is reported in the conditions.
@@ -233,9 +228,16 @@ impl Waiting {
                     "the restore has not started yet, and the cluster is unchanged. Reason: {why}"
                 ),
             ),
-            Self::MembershipUnknown { why, .. } if why == EXTERNALS_REBOOTSTRAPPED_MESSAGE => {
-                ("MembershipUnknown", Fault, message!("{why}"))
-            }
+            Self::ExternalClusterRecreated => (
+                "MembershipUnknown",
+                Fault,
+                message!(
+                    "the external members probably lost their volumes and bootstrapped again. They have \
+                     less data than this EtcdCluster's members and no longer list them as peers. The \
+                     operator makes no changes. Stop the external members, or point clients at this \
+                     EtcdCluster"
+                ),
+            ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
                 Fault,

@@ -11,6 +11,10 @@ use crate::report::log_capture::LoggedPlan;
 /// generated scenario can trigger it.
 const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
+        "ExternalClusterRecreated",
+        "no scenario step or fault restarts external members without their data",
+    ),
+    (
         "ForeignMember",
         "this happens when a peer URL is changed with `etcdctl member update`, \
          which no scenario does",
