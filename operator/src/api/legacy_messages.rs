@@ -2,7 +2,7 @@
 //! only as message text. Current builds have status fields for them.
 //!
 //! The functions here are used only if the status lacks the newer field. No other code parses the operator's own
-//! messages. The strings here must match what the older builds wrote, so do not update them when rewording a message.
+//! messages. To reword a message that is read here, add the new text and keep matching the old one.
 
 use crate::api::{BackupWaitReason, DEGRADED, EtcdClusterStatus, PROGRESSING};
 
@@ -33,10 +33,21 @@ pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }
 
+/// The status message while a restore is being aborted. With a CRD that lacks `status.restore`, it is the only record of
+/// the abort.
+pub(crate) const ABORTING_RESTORE_MESSAGE: &str = "the restore is being cancelled. The cluster restarts with its \
+    previous data once member 0 has stopped";
+
+/// The advice that follows a restore failure in the status message, up to the name of the annotation.
+pub(crate) const ABORT_RESTORE_HINT: &str =
+    ". To cancel the restore and restart with the previous data, remove the annotation ";
+
 /// Whether the conditions say that a restore is being reverted.
 pub(crate) fn is_restore_being_reverted(status: &EtcdClusterStatus) -> bool {
-    let text = "taken back: the cluster starts as it was once the first member has stopped";
-    status.conditions.iter().any(|it| it.type_ == PROGRESSING && it.message.contains(text))
+    let older = "taken back: the cluster starts as it was once the first member has stopped";
+    let mut progressing = status.conditions.iter().filter(|it| it.type_ == PROGRESSING);
+    progressing
+        .any(|it| it.message.contains(ABORTING_RESTORE_MESSAGE) || it.message.contains(older))
 }
 
 /// Why the last attempt of a restore failed, according to the conditions.
@@ -45,6 +56,7 @@ pub(crate) fn reported_restore_failure(status: &EtcdClusterStatus) -> Option<Str
         status.conditions.iter().find(|it| it.type_ == DEGRADED && it.status == "True")?;
     let failure =
         degraded.message.strip_prefix("the backup is not restored yet (")?.strip_suffix(')')?;
+    let failure = failure.split(ABORT_RESTORE_HINT).next()?;
     failure.split("; to have the cluster start as it was").next().map(str::to_owned)
 }
 

@@ -474,7 +474,9 @@ fn failed_restore_message_explains_how_to_abort() {
     };
     let first = told(&mut observed);
     assert!(
-        first.contains("no bucket; to have the cluster start as it was before the restore, remove")
+        first.contains(
+            "no bucket. To cancel the restore and restart with the previous data, remove"
+        )
     );
     // The message stays the same while the next attempt starts.
     observed.restore.as_mut().expect("a view").pod = None;

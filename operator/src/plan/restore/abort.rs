@@ -12,13 +12,6 @@ use crate::{
     validate::Desired,
 };
 
-/// The status message while a restore is being aborted.
-///
-/// Do not reword it. Older CRDs have no `status.restore`, so the operator detects the abort by this text (see
-/// `legacy_messages::is_restore_being_reverted`).
-const ABORTING_RESTORE_MESSAGE: &str =
-    "taken back: the cluster starts as it was once the first member has stopped";
-
 /// Plans the next step of aborting the restore. Returns `None` unless the restore is being aborted.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     if !is_restore_being_aborted(desired, observed) {
@@ -30,7 +23,11 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
     Some(Plan {
         config: (is_gone && !before.is_empty()).then_some(before),
         replicas: Some(0),
-        ..restore::restore_in_progress_plan(None, Some(ABORTING_RESTORE_MESSAGE.to_owned()), false)
+        ..restore::restore_in_progress_plan(
+            None,
+            Some(legacy_messages::ABORTING_RESTORE_MESSAGE.to_owned()),
+            false,
+        )
     })
 }
 

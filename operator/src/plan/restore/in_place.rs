@@ -15,6 +15,7 @@ use crate::{
             EtcdutlMissing, MemberUnavailable, NoHealthyMember, RestoreSourceUnusable,
         },
         legacy_messages,
+        legacy_messages::ABORT_RESTORE_HINT,
     },
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     etcd::Member,
@@ -136,10 +137,7 @@ const FIX_SPEC_HINT: &str = ". If you fix the spec, the pod will be recreated";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
-        problem.push_str(
-            "; to have the cluster start as it was before the restore, remove the \
-             annotation ",
-        );
+        problem.push_str(ABORT_RESTORE_HINT);
         problem.push_str(RESTORE_ANNOTATION);
     }
     plan
