@@ -41,7 +41,10 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
             || external_members::runs_other_minor_version(desired, observed)
     });
     let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
-    let waits = is_outside_window || held.is_some();
+    // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
+    let has_pending_edit =
+        observed.pods.values().any(|pod| pod.template.as_ref() != Some(&desired.template_hash));
+    let waits = is_outside_window && has_pending_edit || held.is_some();
     if waits && is_applied && !could_spec_edit_repair_cluster(desired, observed, now) {
         return EffectiveSpec::Applied;
     }

@@ -254,3 +254,14 @@ fn the_status_forgets_the_version_of_an_external_member_that_has_left() {
     let status = compute_status(&desired, &observed, &plan, &ActionOutcome::Nothing, NOW);
     assert_eq!(status.version.as_deref(), Some("3.5.26"));
 }
+
+#[test]
+fn an_edit_that_was_reverted_before_any_restart_leaves_the_template_outside_the_window() {
+    let mut cluster = with_pending_edit(HEALTHY_CLUSTER);
+    for ordinal in 0..3 {
+        assert!(keeps_template(&cluster), "pod {ordinal} differs from the spec");
+        let pod = cluster.1.pods.get_mut(&ordinal).expect("a pod");
+        pod.template = Some(cluster.0.template_hash.clone());
+    }
+    assert!(!keeps_template(&cluster));
+}
