@@ -36,3 +36,20 @@ fn a_follower_whose_kubelet_is_unresponsive_is_restarted_after_the_other_followe
     let action = plan(&desired, &observed, NOW).action;
     assert!(matches!(action, Some(Action::RestartPod { ordinal: 1, .. })), "{action:?}");
 }
+
+#[test]
+fn two_unready_outdated_voters_of_five_are_restarted_one_at_a_time() {
+    for (state, expected) in [("outdated", Some(3)), ("", None)] {
+        let (desired, observed) = read(&format!(
+            "want 5 on 3.5.21 bootstrapped
+             demo-0 leader
+             demo-1 voter
+             demo-2 voter
+             demo-3 voter {state} withdrawn 90s
+             demo-4 voter outdated withdrawn 90s"
+        ));
+        let plan = plan(&desired, &observed, NOW);
+        assert_eq!(audit(&desired, &observed, &plan), []);
+        assert_eq!(plan.action.and_then(|it| it.ordinal()), expected, "{state}");
+    }
+}

@@ -47,9 +47,9 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
         }
         let is_unhealthy =
             unhealthy.contains(&member.id) && !is_pod_status_stale(observed, ordinal, pod);
-        let others_are_healthy = unhealthy.iter().all(|id| *id == member.id);
-        let idle =
-            !pod.ready && others_are_healthy && !is_member_rejoining(observed, member, pod, now);
+        let is_next = unhealthy.iter().all(|id| *id == member.id)
+            || cluster.gate.has_quorum() && are_all_unhealthy_voters_outdated(cluster);
+        let idle = !pod.ready && is_next && !is_member_rejoining(observed, member, pod, now);
         is_unhealthy
             && cluster.gate.can_restart_unhealthy(member.id)
             && (!pod.running || idle || is_unready_in_long_outage(observed, ordinal, now))
@@ -65,6 +65,16 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     });
     let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
     restart_broken_pod(desired, observed, *ordinal, now)
+}
+
+/// Whether every unhealthy voter still needs a restart. They would otherwise all wait for each other to recover.
+fn are_all_unhealthy_voters_outdated(cluster: &Cluster<'_>) -> bool {
+    let is_outdated = |ordinal| {
+        let pod = cluster.observed.pods.get(&ordinal);
+        pod.is_some_and(|pod| template::is_outdated(cluster.desired, pod))
+    };
+    let mut unhealthy = cluster.gate.unhealthy_voters();
+    unhealthy.all(|id| cluster.voters().any(|(ordinal, it)| it.id == id && is_outdated(ordinal)))
 }
 
 /// Whether the member's PVC is terminating and holds none of the member's data.
