@@ -47,7 +47,7 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
         let line = format!(
-            "{tried} smaller scenarios tried. The smallest that still fails has {} faults",
+            "{tried} smaller scenarios tried. Faults in the smallest that still fails: {}",
             fault_count(smallest)
         );
         progress.show(&line);

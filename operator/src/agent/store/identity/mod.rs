@@ -124,7 +124,7 @@ pub(super) struct GoogleTokenProvider {
 
 impl std::fmt::Debug for GoogleTokenProvider {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Exchanged({})", self.audience)
+        write!(f, "GoogleTokenProvider({})", self.audience)
     }
 }
 
