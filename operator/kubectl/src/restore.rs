@@ -75,7 +75,7 @@ pub async fn restore_with_timeout(
     })?;
     let prompt = format!(
         "EtcdCluster {name} in namespace {}{to}. This replaces all current data. The operator \
-         first takes a safety backup. Writes made after the safety backup will be lost. The \
+         first takes a safety backup. Writes made after it starts may be lost for good. The \
          cluster is unavailable until the restore finishes",
         session.namespace
     );

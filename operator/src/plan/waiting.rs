@@ -441,7 +441,7 @@ impl Waiting {
                 "JoinRefused",
                 Fault,
                 message!(
-                    "cannot join the cluster at {endpoints} yet. That cluster is unchanged. Reason: {why}"
+                    "the cluster at {endpoints} is unchanged, and the operator cannot join it yet. Reason: {why}"
                 ),
             ),
             Self::Joining { cluster, others } => (

@@ -71,10 +71,7 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
             println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
             for what in &more {
                 worst = worst.worse(Verdict::Safety);
-                println!(
-                    "  the fault caused extra creations or deletions of Kubernetes objects: \
-                     {what}"
-                );
+                println!("  the fault caused extra object creations or deletions: {what}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");
