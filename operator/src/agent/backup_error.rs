@@ -36,7 +36,7 @@ pub enum BackupError {
     #[error(
         "the store has no backup with this name for cluster {0}. No new backup is taken, because \
          this EtcdBackup was copied from an earlier cluster. To restore the original backup, \
-         create a new cluster and give the original store and cluster name in \
+         create a new cluster and give the original store, prefix, namespace and cluster name in \
          spec.bootstrap.restore"
     )]
     NotFound(String),

@@ -111,8 +111,8 @@ impl EtcdClusterSpec {
 impl PodTemplate {
     /// Returns the template's references to Kubernetes objects, such as Secrets and ConfigMaps.
     ///
-    /// Call [`Self::with_spec_fields_moved_to_top_level`] first, because this method does not look for `priorityClassName`
-    /// or `imagePullSecrets` in `podTemplate.spec`.
+    /// Call [`Self::with_spec_fields_moved_to_top_level`] first, because this method does not look for
+    /// `priorityClassName` or `imagePullSecrets` in `podTemplate.spec`.
     fn references(&self) -> Vec<ObjectNameField<'_>> {
         let (path, spec_path) = ("spec.podTemplate", "spec.podTemplate.spec");
         let class = self.priority_class_name.as_ref();

@@ -47,7 +47,7 @@ fn pod_spec_or_service_ports(object: &Value) -> Value {
 
 impl Executor<'_> {
     /// Removes the fields and list items that someone added to `live` by hand, and keeps those that a webhook added.
-    /// Returns `true` if no write was needed.
+    /// Returns `true` if nothing needs removing, or if a webhook added the fields again.
     pub(super) async fn remove_manual_additions<K: NamespacedResource>(
         &self,
         live: &K,

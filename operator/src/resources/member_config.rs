@@ -118,7 +118,7 @@ pub fn force_new_cluster_file(
     [(file_name(identity, ordinal), format!("{file}{FORCE_NEW_CLUSTER_LINE}\n"))].into()
 }
 
-/// Appends `pod_uid`, the UID of the member's current pod, as a comment to each config file.
+/// Appends `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment to each config file.
 ///
 /// During a quorum recovery, the operator must know whether the pod was recreated after the file was written. The
 /// member serves no requests at that time, so the operator compares pod UIDs instead.

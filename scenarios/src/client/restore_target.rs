@@ -125,8 +125,8 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not reach back to {then}, the time that the scenario \
-                 will restore to. The value of status.backup.continuous is {status}"
+                "continuous backup does not reach back to {then}, when the scenario recorded \
+                 its restore target. The value of status.backup.continuous is {status}"
             )));
         }
         let age = self.elapsed().saturating_sub(at);

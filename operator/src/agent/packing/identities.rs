@@ -26,8 +26,9 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef or spec.bootstrap.restore.identitySecretRef. On \
-         the command line, pass --identity FILE instead"
+         Secret in spec.backup.identitySecretRef (for a new cluster, \
+         spec.bootstrap.restore.identitySecretRef). If you run the agent by hand, \
+         pass --identity FILE instead"
     )]
     NotNamed,
     #[error(

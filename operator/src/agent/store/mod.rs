@@ -64,8 +64,8 @@ pub enum StoreError {
     NotListed(#[source] object_store::Error),
     /// The bucket or container does not exist.
     #[error(
-        "{0} does not exist in the store. Create it. If the endpoint URL also contains the bucket \
-         or container name, remove the name from the endpoint. The request failed with"
+        "{0} does not exist in the store. Create it. If it already exists and the endpoint URL \
+         contains its name, remove the name from the endpoint. The request failed with"
     )]
     NoBucket(String, #[source] object_store::Error),
     /// No store type is configured.

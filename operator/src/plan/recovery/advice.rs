@@ -461,7 +461,7 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = desired.recovery_token.as_ref();
     let mismatch = mismatch.map(|given| {
         format!(
-            "the annotation etcd.etcd.io/recover-quorum is ignored, because its value {given:?} \
+            "the annotation value {given:?} of etcd.etcd.io/recover-quorum is ignored, because it \
              does not match this quorum loss"
         )
     });

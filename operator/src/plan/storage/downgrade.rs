@@ -63,8 +63,8 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
 
 /// Whether every database has the older release's format, so that the members can be restarted for a downgrade.
 ///
-/// The first restart also requires that every member responds. Later restarts do not: an unresponsive member is then
-/// assumed to be restarting. They do not even require quorum, which a cluster of one or two members loses at each
+/// Before the rollout starts, every member must also respond. After that, this function assumes that an unresponsive
+/// member is restarting. It does not require quorum either, which a cluster of one or two members loses at each
 /// restart.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };

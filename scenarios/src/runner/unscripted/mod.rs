@@ -163,7 +163,7 @@ impl ScenarioRun<'_> {
     }
 
     fn log_recommended_command(&mut self, command: String) -> String {
-        let what = format!("follows the advice in the status and runs `{command}`");
+        let what = format!("follows the advice in the status: {command}");
         self.add_timeline_entry(TimelineEntrySource::User, format!("user: {what}"));
         self.emit_diagram_marker(MarkerKind::User, what, None);
         command

@@ -103,8 +103,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the EtcdCluster status shows that continuous backup has caught up to the revision saved \
-         by `record a restore target`",
+        "the EtcdCluster status shows that continuous backup is running and began before \
+         `record a restore target`. Enough time has also passed to archive that target",
         |values| {
             extract_single_duration_argument(values)
                 .map(|within| Expectation::MomentStored { within })

@@ -44,7 +44,7 @@ impl FuzzCampaign<'_> {
             }
             eprintln!(
                 "{file} is marked `known to fail`, but its run ended with the verdict \
-                 `{verdict}` instead of the expected failure. The fuzzer ignores the mark"
+                 `{verdict}` instead of the expected failure. It no longer counts as a known bug"
             );
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.
