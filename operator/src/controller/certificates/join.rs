@@ -33,6 +33,8 @@ pub(super) struct JoinSettings<'a> {
     pub(super) is_bootstrapped: bool,
     is_guest: bool,
     has_external_members: bool,
+    /// Whether the external members are only assumed. That is so after PVCs are adopted, until there is quorum.
+    is_membership_unknown: bool,
     has_peer_tls: bool,
     /// The value of `spec.tls.trustJoinedCAForClients`.
     trusts_clients: Option<bool>,
@@ -50,6 +52,7 @@ impl<'a> JoinSettings<'a> {
             is_bootstrapped: cluster.is_bootstrapped(),
             is_guest,
             has_external_members: has_others || is_guest,
+            is_membership_unknown: is_guest && !has_others,
             trusts_clients: cluster.spec.tls.as_ref().and_then(|it| it.trust_joined_ca_for_clients),
         }
     }
@@ -66,11 +69,18 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
+    /// Whether a corrected join Secret replaces the `stored` CAs at once, without a rotation. It does before the join
+    /// begins, and while adopted members may lack quorum because they have no external peer CA.
+    pub(super) fn accepts_other_cas(&self, stored: &JoinCredentials) -> bool {
+        !self.is_bootstrapped || self.is_membership_unknown && self.lacks_peer_cas(stored)
+    }
+
     /// Whether members outside this operator's control must trust the operator's peer CA for peer TLS to work. The user
     /// has to configure that CA on those members by hand.
     fn external_members_need_our_peer_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
+            && !self.is_membership_unknown
             && self.has_peer_tls
             && target.joined.is_none_or(|it| it.peer_signer.is_none())
     }
@@ -174,7 +184,7 @@ impl CertificateReconciler<'_> {
             None => None,
         };
         let (next, problem) = match provided {
-            Some(Ok(provided)) if !join.is_bootstrapped => (provided, None),
+            Some(Ok(provided)) if join.accepts_other_cas(stored) => (provided, None),
             // The TLS Secret was deleted, and the copy with it.
             Some(Ok(provided)) if active.is_none() => match join.is_guest {
                 true => (provided, None),
@@ -189,7 +199,7 @@ impl CertificateReconciler<'_> {
             None if !join.is_bootstrapped && self.accepted.is_empty() => Default::default(),
             None => (stored.clone(), None),
         };
-        if active.is_none() && join.lacks_peer_cas(&next) {
+        if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
                 "Secret {} is missing or damaged. The operator does not recreate it, because new \
                  peer certificates would not work with the external members. Restore the Secret, \
@@ -231,6 +241,7 @@ mod tests {
             is_bootstrapped: true,
             is_guest: true,
             has_external_members: true,
+            is_membership_unknown: false,
             has_peer_tls: true,
             trusts_clients: None,
         };

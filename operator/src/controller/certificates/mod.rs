@@ -268,8 +268,8 @@ impl CertificateReconciler<'_> {
             (None, None) => &SETTINGS_WHILE_DISABLING_TLS,
         };
         let (joined, join_problem) = self.refresh_join_credentials(&copy, before.as_ref()).await?;
-        // Until the join begins, no member uses the certificates, so a corrected Secret needs no rotation.
-        let before = before.filter(|_| self.join.is_bootstrapped || joined.cas == copy.cas);
+        let before =
+            before.filter(|_| !self.join.accepts_other_cas(&copy) || joined.cas == copy.cas);
         let signers = self.ensure_cluster_cas().await?;
         let ExternalCertificateState { own, problem, is_awaited } =
             self.resolve_external_certificate(tls, before.as_ref(), &signers).await?;
