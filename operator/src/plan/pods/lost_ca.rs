@@ -20,6 +20,14 @@ pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) 
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
+/// Whether the running `pod` is left for the user to restart, because the external members may reject it afterwards.
+pub(super) fn is_restart_withheld(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
+    desired.withholds_lost_ca_restarts
+        && pod.running
+        && !pod.restart_asked
+        && trusts_only_lost_cas(observed, pod)
+}
+
 /// Returns the members that need a restart because they trust only lost CAs, but cannot be restarted: their PVCs would
 /// be deleted with their pods.
 fn unrestartable_members(desired: &Desired, observed: &Observed) -> Vec<u32> {

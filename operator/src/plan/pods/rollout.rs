@@ -11,7 +11,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    maintenance,
+    lost_ca, maintenance,
     restart::{self, AWAITING_TEMPLATE_MESSAGE},
     template,
 };
@@ -57,7 +57,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     let found = cluster.members.iter().find(|(ordinal, member)| {
         let pod = observed.pods.get(*ordinal);
         pod.is_some_and(|pod| {
-            template::is_outdated(desired, pod)
+            needs_restart(desired, observed, pod)
                 && !is_pvc_terminating_without_data(desired, observed, **ordinal)
                 && useless(**ordinal, member, pod)
                 && would_restart_change_pod(desired, observed, pod, now)
@@ -65,6 +65,10 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
     });
     let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
     restart_broken_pod(desired, observed, *ordinal, now)
+}
+
+fn needs_restart(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
+    template::is_outdated(desired, pod) && !lost_ca::is_restart_withheld(desired, observed, pod)
 }
 
 /// Whether every unhealthy voter still needs a restart. They would otherwise all wait for each other to recover.
@@ -131,7 +135,7 @@ pub(in crate::plan) fn restart_broken_pod_without_quorum(
         return None;
     }
     let (ordinal, _) = observed.pods.iter().find(|(ordinal, pod)| {
-        template::is_outdated(desired, pod)
+        needs_restart(desired, observed, pod)
             && !is_pvc_terminating_without_data(desired, observed, **ordinal)
             && !is_pod_status_stale(observed, **ordinal, pod)
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
@@ -147,7 +151,11 @@ pub(in crate::plan) fn restart_next_outdated_member(
 ) -> RuleOutcome {
     let desired = cluster.desired;
     let is_outdated = |(ordinal, _): &(u32, &Member)| {
-        cluster.observed.pods.get(ordinal).is_some_and(|pod| template::is_outdated(desired, pod))
+        cluster
+            .observed
+            .pods
+            .get(ordinal)
+            .is_some_and(|pod| needs_restart(desired, cluster.observed, pod))
     };
     let outdated: Vec<_> = cluster.voters().filter(is_outdated).collect();
     let is_asked = |(ordinal, _): &(u32, &Member)| {
