@@ -9,7 +9,9 @@ use crate::{
     api::{EtcdClusterStatus, PeerConnections, RetentionPolicy},
     observe::{self, LiveObjects},
     resources::{
-        member_annotation::{MEMBER_ANNOTATION, MemberAnnotation},
+        member_annotation::{
+            JOINED_AUTHENTICATION_ANNOTATION, MEMBER_ANNOTATION, MemberAnnotation,
+        },
         stateful_set,
     },
 };
@@ -61,7 +63,10 @@ impl Executor<'_> {
             let terminating = claim.metadata.deletion_timestamp.is_some();
             let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
             let member = data_of(claim).or_else(|| recorded.clone());
-            let as_is = is_owned == delete && is_marked && member == recorded;
+            let had_auth = claim.annotations().contains_key(JOINED_AUTHENTICATION_ANNOTATION);
+            let has_auth = status.join.authentication || had_auth && status.cluster_id.is_none();
+            let as_is =
+                is_owned == delete && is_marked && member == recorded && has_auth == had_auth;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
             if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
@@ -71,8 +76,12 @@ impl Executor<'_> {
                 self.remove_owner_reference(claim).await
             } else {
                 let name = identity.pvc_name(*ordinal);
-                let rendered =
+                let mut rendered =
                     stateful_set::claim_ownership_patch(self.desired, &name, member.as_deref());
+                if has_auth {
+                    rendered["metadata"]["annotations"][JOINED_AUTHENTICATION_ANNOTATION] =
+                        json!("true");
+                }
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {

@@ -24,7 +24,8 @@ use crate::{
         observe_volume_reachability,
     },
     resources::{
-        backup::agent_pod::restore_pod_name, member_annotation::MemberAnnotation,
+        backup::agent_pod::restore_pod_name,
+        member_annotation::{JOINED_AUTHENTICATION_ANNOTATION, MemberAnnotation},
         seed_pod::seed_pod_name,
     },
 };
@@ -60,7 +61,7 @@ impl KubernetesObserver<'_> {
         let (kube, identity) = (&self.backend.kube, &self.desired.identity);
         let now = self.backend.clock.now();
         let ClusterObjects { observed, live } = objects;
-        rebuild_members_from_pvcs(identity, observed, self.desired.recovery_token.as_deref());
+        rebuild_members_from_pvcs(identity, live, observed, self.desired.recovery_token.as_deref());
         let (stores, status) = (self.stores, &observed.status);
         observed.backups =
             BackupsView::from_caches(stores, self.cluster, self.desired, status, now);
@@ -144,6 +145,7 @@ impl KubernetesObserver<'_> {
 /// for an earlier outage could start another quorum recovery.
 fn rebuild_members_from_pvcs(
     identity: &ClusterIdentity,
+    live: &LiveObjects,
     observed: &mut Observed,
     recovery_token: Option<&str>,
 ) {
@@ -164,6 +166,9 @@ fn rebuild_members_from_pvcs(
                 version: Some(version.clone()),
                 ..MemberStatus::default()
             });
+            let annotations = live.claims.get(ordinal).map(ResourceExt::annotations);
+            observed.status.join.authentication |=
+                annotations.is_some_and(|it| it.contains_key(JOINED_AUTHENTICATION_ANNOTATION));
             // So far the status describes a new cluster, but these members keep the peer URLs that they had.
             if let Some(tls) = &mut observed.status.tls {
                 tls.peers =

@@ -5,6 +5,10 @@ use std::{fmt, str::FromStr};
 
 pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 
+/// A copy of `status.join.authentication` on the PVCs. It is a separate annotation, because earlier releases cannot
+/// parse additions to [`MEMBER_ANNOTATION`].
+pub(crate) const JOINED_AUTHENTICATION_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
+
 /// The suffix of the annotation value if the cluster uses peer TLS.
 const PEER_TLS_SUFFIX: &str = "tls";
 
