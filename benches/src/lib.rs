@@ -105,6 +105,7 @@ fn desired_state(size: u32) -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        postponed_version: None,
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         has_others: false,

@@ -292,6 +292,7 @@ fn default_desired_state(version: EtcdVersion) -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        postponed_version: None,
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         has_others: false,

@@ -57,6 +57,8 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
+    /// The spec's etcd version, if `version` was set back to the running one because the change must wait.
+    pub postponed_version: Option<EtcdVersion>,
     /// Whether this cluster joined an existing etcd cluster that had authentication enabled. If so, the operator always
     /// presents its client certificate.
     pub has_joined_authentication: bool,

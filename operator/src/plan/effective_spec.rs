@@ -40,7 +40,7 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
             || awaits_upgrade_backup(desired, observed, running.version)
             || external_members::runs_other_minor_version(desired, observed)
     });
-    let is_applied = observed.stateful_set.is_some() && !observed.pods.is_empty();
+    let is_applied = observed.stateful_set_replicas() > 0 && !observed.pods.is_empty();
     // If all pods match the spec, no edit is pending. The template may still hold an edit that the user has reverted.
     let has_pending_edit =
         observed.pods.values().any(|pod| pod.template.as_ref() != Some(&desired.template_hash));

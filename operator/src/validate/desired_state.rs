@@ -35,6 +35,7 @@ pub(crate) fn desired_state(
     desired.identity.volumes.clone_from(&inputs.live.volumes);
     apply_defaults(&mut desired, cluster, inputs.live);
     if let Some(EtcdRelease { version, image }) = setup.held.clone() {
+        desired.postponed_version = Some(desired.version);
         (desired.version, desired.image) = (version, image);
     }
     keep_client_certs_required(&mut desired, inputs);

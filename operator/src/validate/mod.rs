@@ -188,6 +188,7 @@ fn validate_without_template_hash(
         peers: PeerListeners::Plain,
         accepted: None,
         has_others: false,
+        postponed_version: None,
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         trusts_joined_peers: false,

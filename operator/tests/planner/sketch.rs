@@ -399,6 +399,7 @@ pub fn desired() -> Desired {
         tls: None,
         peers: Default::default(),
         accepted: None,
+        postponed_version: None,
         has_joined_authentication: false,
         withholds_lost_ca_restarts: false,
         has_others: false,

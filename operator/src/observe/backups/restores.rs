@@ -605,7 +605,8 @@ impl RestoreResolver<'_> {
         status: &EtcdBackupStatus,
     ) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
-        if let Err(why) = self.desired.version.check_can_restore(made) {
+        let version = self.desired.postponed_version.unwrap_or(self.desired.version);
+        if let Err(why) = version.check_can_restore(made) {
             return Err(format!("EtcdBackup {name} {why}. Set spec.version to {}", why.made));
         }
         if status.authentication == Some(true) && !self.desired.can_operator_log_in() {
