@@ -64,7 +64,7 @@ pub(in crate::plan) fn restart_broken_member(cluster: &Cluster<'_>, now: Timesta
         })
     });
     let Some((ordinal, _)) = found else { return RuleOutcome::Settled };
-    restart_broken_pod(desired, observed, *ordinal, now)
+    restart_with_effective_template(desired, observed, *ordinal, now)
 }
 
 fn needs_restart(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
@@ -106,9 +106,9 @@ fn would_restart_change_pod(
         || !effective_spec::keeps_current_pod_template(desired, observed, now)
 }
 
-/// Restarts a broken member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
+/// Restarts a member once the StatefulSet's pod template matches the spec. If spec edits are postponed, no
 /// template update is coming, so the member restarts with the existing template.
-fn restart_broken_pod(
+fn restart_with_effective_template(
     desired: &Desired,
     observed: &Observed,
     ordinal: u32,
@@ -117,11 +117,11 @@ fn restart_broken_pod(
     let set = template::stateful_set_if_synced(observed);
     let is_kept =
         set.is_some() && effective_spec::keeps_current_pod_template(desired, observed, now);
-    let Some(pod) = observed.pods.get(&ordinal).filter(|pod| is_kept && !pod.restart_asked) else {
+    let Some(pod) = observed.pods.get(&ordinal).filter(|_| is_kept) else {
         return restart::restart_when_template_synced(desired, observed, ordinal);
     };
-    let (uid, why) = (pod.uid.clone(), RestartReason::Outdated);
-    RuleOutcome::Act(Action::RestartPod { ordinal, uid, why })
+    let why = if pod.restart_asked { RestartReason::Requested } else { RestartReason::Outdated };
+    RuleOutcome::Act(Action::RestartPod { ordinal, uid: pod.uid.clone(), why })
 }
 
 /// Restarts a pod that is both outdated and broken, in a cluster without quorum. Broken means not running, or still
@@ -141,7 +141,7 @@ pub(in crate::plan) fn restart_broken_pod_without_quorum(
             && (!pod.running || is_unready_in_long_outage(observed, **ordinal, now))
             && would_restart_change_pod(desired, observed, pod, now)
     })?;
-    restart_broken_pod(desired, observed, *ordinal, now).into_action()
+    restart_with_effective_template(desired, observed, *ordinal, now).into_action()
 }
 
 /// Restarts the next healthy member that is outdated or has a restart request from the user.
@@ -177,21 +177,38 @@ pub(in crate::plan) fn restart_next_outdated_member(
     if cluster.is_resizing() {
         return RuleOutcome::Settled;
     }
-    let wait = |why| RuleOutcome::Wait(rollout_wait_reason(cluster, outdated.len(), ordinal, why));
-    if !is_asked(&(ordinal, member)) {
+    restart_healthy_member(cluster, (ordinal, member), outdated.len(), now)
+}
+
+/// Takes the next step towards restarting `member`. `remaining` counts the members that still need a restart.
+fn restart_healthy_member(
+    cluster: &Cluster<'_>,
+    (ordinal, member): (u32, &Member),
+    remaining: usize,
+    now: Timestamp,
+) -> RuleOutcome {
+    let Cluster { desired, observed, .. } = *cluster;
+    let wait = |why| RuleOutcome::Wait(rollout_wait_reason(cluster, remaining, ordinal, why));
+    let asked = observed.pods.get(&ordinal).filter(|pod| pod.restart_asked);
+    let kept = template::stateful_set_if_synced(observed)
+        .filter(|_| effective_spec::keeps_current_pod_template(desired, observed, now));
+    // A requested restart that keeps the etcd version needs neither the window nor the upgrade checks.
+    let keeps_version = asked.is_some_and(|pod| {
+        template::is_manual_restart(observed, pod) || kept.is_some_and(|set| set.image == pod.image)
+    });
+    let has_superseded_template =
+        kept.is_some_and(|set| set.template.as_ref() != Some(&desired.template_hash));
+    if asked.is_none() || has_superseded_template && !keeps_version {
         if let Some(waiting) = wait_before_rollout(cluster, now) {
             return RuleOutcome::Wait(waiting);
         }
-        if let Some(ahead) = &cluster.observed.release_waits {
+        if let Some(ahead) = &observed.release_waits {
             return wait(format!(
                 "this cluster has its turn. The restart is due to an operator upgrade, and must \
                  wait because {ahead}"
             ));
         }
     }
-    // A pod that is recreated from the same template keeps its etcd version, so the upgrade checks do not apply.
-    let pod = cluster.observed.pods.get(&ordinal);
-    let keeps_version = pod.is_some_and(|pod| template::is_manual_restart(cluster.observed, pod));
     let unready = || {
         let unsaved = upgrade_backup_blocker(cluster.observed)
             .or_else(|| upgrade_blocker_if_writes_rejected(cluster));
@@ -203,8 +220,12 @@ pub(in crate::plan) fn restart_next_outdated_member(
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
         return wait(refusal.to_string());
     }
-    if Some(member.id) != leader || cluster.gate.voter_count() == 1 {
-        return match restart::restart_when_template_synced(desired, cluster.observed, ordinal) {
+    if Some(member.id) != observed.leader() || cluster.gate.voter_count() == 1 {
+        let restart = match keeps_version {
+            true => restart_with_effective_template(desired, observed, ordinal, now),
+            false => restart::restart_when_template_synced(desired, observed, ordinal),
+        };
+        return match restart {
             RuleOutcome::Wait(_) => wait(AWAITING_TEMPLATE_MESSAGE.to_owned()),
             decided => decided,
         };
