@@ -38,10 +38,13 @@ fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
 
 /// Whether `claim` is larger than the spec because the user lowered the size, and not because it was enlarged by hand.
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
+    can_replace_with_smaller_pvc(desired, claim) && exceeds_lowered_size(desired, claim)
+}
+
+fn exceeds_lowered_size(desired: &Desired, claim: &ClaimView) -> bool {
     let exceeds_spec = |size: &Quantity| quantity::is_less(&desired.storage_size, size);
     let largest = desired.claims.annotations.get(LARGEST_SPEC_SIZE_ANNOTATION);
-    can_replace_with_smaller_pvc(desired, claim)
-        && largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
+    largest.is_some_and(|it| exceeds_spec(&Quantity(it.clone())))
         && claim.requested.as_ref().is_some_and(exceeds_spec)
         && claim.capacity.as_ref().is_none_or(exceeds_spec)
 }
@@ -57,8 +60,18 @@ fn originally_requested_class_and_size(claim: &ClaimView) -> Option<(&str, &str)
     claim.created_for.as_ref()?.split_once('/')
 }
 
+/// Whether `claim` was created for a smaller size than the spec has now. That record must be cleared, or the PVC would be
+/// exempt from a later shrink to that size.
+pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool {
+    originally_requested_class_and_size(claim).is_some_and(|(_, size)| {
+        quantity::is_less(&Quantity(size.to_owned()), &desired.storage_size)
+    })
+}
+
+/// Also counts PVCs that are exempt from replacement. A new PVC would otherwise get their size, and be replaced again.
 fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
-    observed.claims.values().any(|it| is_oversized(desired, it))
+    is_replacement_allowed(desired)
+        && observed.claims.values().any(|it| exceeds_lowered_size(desired, it))
 }
 
 /// Volumes shrink only if the database would use at most this percentage of the etcd quota on the smaller volume. The

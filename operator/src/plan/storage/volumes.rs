@@ -29,9 +29,14 @@ pub(in crate::plan) fn expand_next_volume(
         let has_less = claim.capacity.as_ref().is_some_and(|size| quantity::is_less(size, wanted));
         larger || (asked_too_much && has_less)
     };
-    let mut claims = expandable_claims(desired, observed);
-    let (&ordinal, claim) = claims.find(|(_, it)| !it.terminating && differs(it))?;
-    Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: wanted.0.clone() })
+    let mut claims = expandable_claims(desired, observed).filter(|(_, it)| !it.terminating);
+    claims.find_map(|(&ordinal, claim)| {
+        // A PVC that was already enlarged by hand keeps its size. The patch only clears the record of its first size.
+        let enlarged = claim.requested.as_ref();
+        let enlarged = enlarged.filter(|_| outdated_volumes::was_created_smaller(desired, claim));
+        let size = if differs(claim) { wanted } else { enlarged? };
+        Some(Action::GrowVolume { ordinal, uid: claim.uid.clone(), size: size.0.clone() })
+    })
 }
 
 pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> bool {
