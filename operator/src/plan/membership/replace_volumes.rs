@@ -131,8 +131,8 @@ fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> 
 
 /// Recreates the StatefulSet to change its immutable volume claim template.
 ///
-/// Normally waits for the maintenance window. Reverting a StorageClass change does not wait, because it replaces no
-/// volumes.
+/// Normally waits for the maintenance window. Correcting a template with an unusable class or size does not wait,
+/// because that replaces no volumes.
 pub(in crate::plan) fn update_claim_template(
     cluster: &Cluster<'_>,
     now: Timestamp,
@@ -146,8 +146,9 @@ pub(in crate::plan) fn update_claim_template(
     let is_safe = set.template.as_ref() == Some(&desired.template_hash)
         && desired.refused.is_none()
         && !is_stateful_set_recreation_blocked(cluster, now);
-    (is_safe && (is_due || volumes::is_storage_class_change_reverted(desired, observed)))
-        .then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
+    let is_repair = volumes::is_storage_class_change_reverted(desired, observed)
+        || volumes::is_claim_template_too_small(desired, observed);
+    (is_safe && (is_due || is_repair)).then(|| Action::RecreateStatefulSet { uid: set.uid.clone() })
 }
 
 /// Removes a voter with an outdated PVC. The leader goes last, so that leadership moves only once.

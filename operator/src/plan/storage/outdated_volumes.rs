@@ -113,6 +113,15 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
     })
 }
 
+/// Whether the volume claim template has a size that the database does not fit on. A PVC of that size would lower the
+/// quota below the database's size, and would not be expanded while the spec names that size.
+pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: &Observed) -> bool {
+    let size = claim_template(observed).and_then(|it| it.requested.as_ref());
+    database_size_if_too_large(desired, observed).is_some()
+        && observed.claims.values().any(|it| it.bound && is_oversized(desired, it))
+        && size.is_some_and(|it| !quantity::is_less(&desired.storage_size, it))
+}
+
 /// Whether the user has reverted a StorageClass change, for example because the new class does not work. The volume
 /// claim template then still names a class that neither the spec nor any bound PVC uses.
 pub(in crate::plan) fn is_storage_class_change_reverted(
