@@ -137,6 +137,10 @@ pub fn audit(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<AuditFi
 fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
     match action {
         Action::GrowVolume { .. } | Action::WakeKubelet { .. } | Action::KeepVolume { .. } => true,
+        Action::DeleteClaim { ordinal, .. } => {
+            observed.stateful_set_replicas() == 0
+                && observed.claims.get(ordinal).is_some_and(|claim| !claim.has_volume())
+        }
         Action::RestartPod { ordinal, .. } | Action::UpdateImage { ordinal, .. } => {
             let pod = observed.pods.get(ordinal);
             pod.is_some_and(|pod| !(pod.running && pod.ready))

@@ -14,20 +14,20 @@ use crate::{
         BackupWaitReason::{
             EtcdutlMissing, MemberUnavailable, NoHealthyMember, RestoreSourceUnusable,
         },
-        legacy_messages,
-        legacy_messages::ABORT_RESTORE_HINT,
+        legacy_messages::{self, ABORT_RESTORE_HINT},
     },
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     etcd::Member,
-    observe::{Membership, Observed, PreRestoreBackup, has_member_0_been_restored},
+    observe::{ClaimView, Membership, Observed, PreRestoreBackup, has_member_0_been_restored},
     plan::{
-        Plan, Precondition, Waiting, first_pod_problem,
+        Action, Plan, Precondition, Waiting, first_pod_problem,
         membership::deleted_claim,
         pod_rejection_wait_reason,
         pods::fence,
         quorum_size,
         recovery::{quorum_loss, recover},
         restore,
+        storage::outdated_volumes::needs_storage_class_change,
     },
     validate::Desired,
 };
@@ -89,17 +89,34 @@ pub(in crate::plan) fn plan(
     {
         return Some(Plan { action: Some(keep), ..restoring() });
     }
+    restore_first_volume(desired, observed, source, now).map(with_abort_hint)
+}
+
+/// Plans the next step of writing the backup to the volume of member 0, once all members have stopped.
+fn restore_first_volume(
+    desired: &Desired,
+    observed: &Observed,
+    source: &RestoreSource,
+    now: Timestamp,
+) -> Option<Plan> {
     let claim = observed.claims.get(&0).filter(|it| !it.terminating);
     let replaces = source.replaces.as_ref();
     let is_restored =
         claim.is_some_and(|claim| restore::has_restored_backup(claim, &source.backup, replaces));
     let pod = observed.restore.as_ref()?.pod.as_ref();
-    Some(with_abort_hint(match (pod, is_restored) {
+    // A PVC with a StorageClass that the user has since corrected may never be bound.
+    let is_unusable = |it: &&ClaimView| !it.has_volume() && needs_storage_class_change(desired, it);
+    if let Some(claim) = claim.filter(is_unusable) {
+        let action = Some(Action::DeleteClaim { ordinal: 0, uid: claim.uid.clone() });
+        let deletion = Plan { action, ..restore::restore_in_progress_plan(None, None, false) };
+        return Some(pod.map_or(deletion, |pod| restore::delete_restore_pod(pod, now)));
+    }
+    Some(match (pod, is_restored) {
         (Some(pod), true) => restore::delete_restore_pod(pod, now),
         (Some(pod), false) => restore::plan_from_restore_pod_state(pod, observed, now),
         (None, true) => start_restored_member(desired, observed, now),
         (None, false) => restore::plan_next_attempt(Some(restore::RestoreStep::Fetch), observed),
-    }))
+    })
 }
 
 /// Whether an in-place restore has configured member 0 to run on the restored data, but there is no quorum yet.
