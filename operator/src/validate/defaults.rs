@@ -36,7 +36,15 @@ pub(super) fn apply_defaults(desired: &mut Desired, cluster: &EtcdCluster, live:
     let is_mismatched =
         claims().any(|claim| has_storage_spec_mismatch(claim, desired, &size, live));
     let uid = Some(&desired.identity.uid);
+    // A cluster that was deleted during a StorageClass change leaves PVCs of two classes, which no spec can match.
+    let is_half_migrated = claims().any(|it| {
+        has_other_storage_class(it, desired)
+            && it.annotations().contains_key(PVC_REPLACEMENT_ALLOWED_ANNOTATION)
+    }) && claims().any(|it| {
+        pvc_capacity(it).is_some() && !has_storage_spec_mismatch(it, desired, &size, live)
+    });
     let is_replaceable = !is_mismatched
+        || is_half_migrated
         || claims().any(|it| it.annotations().get(PVC_REPLACEMENT_ALLOWED_ANNOTATION) == uid);
     if desired.defaults != EtcdOptionDefaults::Etcd {
         let bytes = volume_bytes_for_quota(desired, live, is_mismatched && is_replaceable);
@@ -60,11 +68,15 @@ fn has_storage_spec_mismatch(
     largest_spec_size: &Quantity,
     live: &LiveObjects,
 ) -> bool {
-    let (class, size) = (desired.storage_class.as_ref(), &desired.storage_size);
+    let size = &desired.storage_size;
     let was_lowered = quantity::is_less(size, largest_spec_size) || !live.left.is_empty();
-    let has = claim.spec.as_ref().and_then(|it| it.storage_class_name.as_ref());
     let is_larger = minimum_pvc_size(claim).is_some_and(|has| quantity::is_less(size, has));
-    class.zip(has).is_some_and(|(class, has)| class != has) || was_lowered && is_larger
+    has_other_storage_class(claim, desired) || was_lowered && is_larger
+}
+
+fn has_other_storage_class(claim: &PersistentVolumeClaim, desired: &Desired) -> bool {
+    let has = claim.spec.as_ref().and_then(|it| it.storage_class_name.as_ref());
+    desired.storage_class.as_ref().zip(has).is_some_and(|(class, has)| class != has)
 }
 
 /// Returns the highest value that `spec.storage.size` has ever had, as recorded in an annotation on the PVCs.
