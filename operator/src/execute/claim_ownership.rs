@@ -10,15 +10,26 @@ use crate::{
     observe::{self, LiveObjects},
     resources::{
         member_annotation::{
-            JOINED_AUTHENTICATION_ANNOTATION, MEMBER_ANNOTATION, MemberAnnotation,
+            DROPPED_MEMBER_ANNOTATION, JOINED_AUTHENTICATION_ANNOTATION, MEMBER_ANNOTATION,
+            MemberAnnotation,
         },
-        stateful_set,
+        member_config, stateful_set,
     },
 };
 
 fn is_annotated_with_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
+}
+
+/// Whether a quorum recovery dropped the member that `annotation` names. An abandoned recovery configures the member
+/// again, which ends that state.
+fn is_dropped_by_recovery(live: &LiveObjects, annotation: Option<&str>, was_dropped: bool) -> bool {
+    let data = annotation.and_then(|it| it.parse::<MemberAnnotation>().ok());
+    let Some(id) = data.and_then(|it| observe::parse_member_id(&it.member)) else { return false };
+    let files = || live.config_map.iter().flat_map(|it| &it.data).flat_map(|it| it.values());
+    (was_dropped || files().any(|it| member_config::forces_new_cluster(it)))
+        && files().all(|it| member_config::member_id(it) != Some(id))
 }
 
 impl Executor<'_> {
@@ -37,22 +48,6 @@ impl Executor<'_> {
         status: &EtcdClusterStatus,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
-        // Use the last written status, not the current observation, which varies with the members' responses.
-        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
-        let data_of = |claim: &PersistentVolumeClaim| {
-            let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
-            let data = MemberAnnotation {
-                cluster: status.cluster_id.clone()?,
-                member: member.id.clone(),
-                claim: claim.metadata.uid.clone()?,
-                version: member.version.clone()?,
-                // An older CRD prunes `status.tls`.
-                over_tls: over_tls.unwrap_or_else(|| {
-                    self.desired.tls.is_some() && is_annotated_with_peer_tls(claim)
-                }),
-            };
-            Some(data.to_string())
-        };
         let delete = self.desired.retention == RetentionPolicy::Delete;
         let mut refused = None;
         for (ordinal, claim) in &live.claims {
@@ -62,11 +57,13 @@ impl Executor<'_> {
             let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
             let terminating = claim.metadata.deletion_timestamp.is_some();
             let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
-            let member = data_of(claim).or_else(|| recorded.clone());
+            let member = self.member_annotation_value(claim, status).or_else(|| recorded.clone());
             let had_auth = claim.annotations().contains_key(JOINED_AUTHENTICATION_ANNOTATION);
             let has_auth = status.join.authentication || had_auth && status.cluster_id.is_none();
-            let as_is =
-                is_owned == delete && is_marked && member == recorded && has_auth == had_auth;
+            let was_dropped = claim.annotations().contains_key(DROPPED_MEMBER_ANNOTATION);
+            let is_dropped = is_dropped_by_recovery(live, member.as_deref(), was_dropped);
+            let is_noted = member == recorded && has_auth == had_auth && is_dropped == was_dropped;
+            let as_is = is_owned == delete && is_marked && is_noted;
             // For a paused cluster, only remove owner references so that volumes are retained.
             let is_left_alone = self.desired.paused && (delete || !is_owned);
             if as_is || may_wait || terminating || is_left_alone || !self.is_spec_current().await? {
@@ -82,6 +79,9 @@ impl Executor<'_> {
                     rendered["metadata"]["annotations"][JOINED_AUTHENTICATION_ANNOTATION] =
                         json!("true");
                 }
+                if is_dropped {
+                    rendered["metadata"]["annotations"][DROPPED_MEMBER_ANNOTATION] = json!("true");
+                }
                 self.server_side_apply(Some(claim), &rendered).await
             };
             match written {
@@ -92,6 +92,26 @@ impl Executor<'_> {
             }
         }
         refused.map_or(Ok(()), Err)
+    }
+
+    /// Uses the last written status, not the current observation, which varies with the members' responses.
+    fn member_annotation_value(
+        &self,
+        claim: &PersistentVolumeClaim,
+        status: &EtcdClusterStatus,
+    ) -> Option<String> {
+        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
+        let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
+        let data = MemberAnnotation {
+            cluster: status.cluster_id.clone()?,
+            member: member.id.clone(),
+            claim: claim.metadata.uid.clone()?,
+            version: member.version.clone()?,
+            // An older CRD prunes `status.tls`.
+            over_tls: over_tls
+                .unwrap_or_else(|| self.desired.tls.is_some() && is_annotated_with_peer_tls(claim)),
+        };
+        Some(data.to_string())
     }
 
     /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference

@@ -25,7 +25,9 @@ use crate::{
     },
     resources::{
         backup::agent_pod::restore_pod_name,
-        member_annotation::{JOINED_AUTHENTICATION_ANNOTATION, MemberAnnotation},
+        member_annotation::{
+            DROPPED_MEMBER_ANNOTATION, JOINED_AUTHENTICATION_ANNOTATION, MemberAnnotation,
+        },
         seed_pod::seed_pod_name,
     },
 };
@@ -156,6 +158,12 @@ fn rebuild_members_from_pvcs(
     let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
     let noted =
         claims.filter_map(|(ordinal, claim)| Some((ordinal, claim, claim.data_of.as_ref()?)));
+    // Members that a quorum recovery dropped could form a second quorum. They start only if no other data is left.
+    let (dropped, current): (Vec<_>, Vec<_>) = noted.partition(|(ordinal, ..)| {
+        let claim = live.claims.get(*ordinal);
+        claim.is_some_and(|it| it.annotations().contains_key(DROPPED_MEMBER_ANNOTATION))
+    });
+    let noted = if current.is_empty() { dropped } else { current };
     for (ordinal, claim, MemberAnnotation { cluster, member, version, over_tls, .. }) in noted {
         // Ignore PVCs with the data of a different etcd cluster.
         if observed.status.cluster_id.get_or_insert_with(|| cluster.clone()) == cluster {

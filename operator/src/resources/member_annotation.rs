@@ -9,6 +9,9 @@ pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 /// parse additions to [`MEMBER_ANNOTATION`].
 pub(crate) const JOINED_AUTHENTICATION_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
 
+/// Marks the PVC of a member that a quorum recovery dropped. A cluster that adopts the PVC does not start that member.
+pub(crate) const DROPPED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
+
 /// The suffix of the annotation value if the cluster uses peer TLS.
 const PEER_TLS_SUFFIX: &str = "tls";
 
