@@ -36,8 +36,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     for (ordinal, claim) in &observed.left {
         let name = identity.pvc_name(*ordinal);
         match &claim.data_of {
-            // A new member's PVC is annotated only once the member answers. A majority has every acknowledged write.
-            None if annotated > observed.left.len() / 2 => {
+            // A new member's PVC is annotated only once the member answers. Half of the members overlap every quorum.
+            None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, probably because \
                      that member had just joined. If all other PVCs of the earlier cluster still \
