@@ -8,8 +8,11 @@ use serde_json::json;
 
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
-    api::{Compression, EtcdBackup, EtcdCluster, restore_target::RESTORE_TARGET_PREFIX},
+    api::{
+        Compression, EtcdBackup, EtcdCluster, RestorePhase, restore_target::RESTORE_TARGET_PREFIX,
+    },
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
+    cluster::identity::RESTORE_ANNOTATION,
     k8s::lookup::find_by_name,
     observe::BEFORE_RESTORE_ANNOTATION,
     resources::backup::agent_keys::encryption_recipient_args,
@@ -38,9 +41,22 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =
         effective_spec.may_prune && backup.annotations().contains_key(SCHEDULED_ANNOTATION);
-    let rule = options.filter(|_| prunes).map(|it| &it.keep);
+    let mut rule = options.filter(|_| prunes).map(|it| it.keep.clone());
+    if let Some(rule) = rule.as_mut().filter(|_| is_restore_requested(&effective_spec.cluster)) {
+        // The restore may need any backup. Omitting `--keep` would exempt this one from retention forever.
+        rule.last = u32::MAX;
+    }
     let rule = rule.map(|rule| ["--keep".to_owned(), json!(rule).to_string()]);
     rule.into_iter().flatten().collect()
+}
+
+/// Whether the cluster has an in-place restore request that is neither completed nor rejected.
+fn is_restore_requested(cluster: &EtcdCluster) -> bool {
+    let request = cluster.annotations().get(RESTORE_ANNOTATION);
+    let Some((request, status)) = request.zip(cluster.status.as_ref()) else { return false };
+    let recorded = status.restore.as_ref().filter(|it| it.request.as_ref() == Some(request));
+    request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
+        && recorded.is_none_or(|it| it.phase != RestorePhase::Rejected)
 }
 
 /// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.
