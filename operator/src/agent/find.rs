@@ -206,6 +206,7 @@ fn select_backup_for_revision(
     to: i64,
     nearest: &mut NearestRestorableRevisions,
 ) -> Vec<SelectedBackupAndLog> {
+    drop_superseded_backups(&mut backups, to);
     backups.sort_by_key(|it| it.manifest.revision);
     let mut found: BTreeMap<Option<RevisionHistoryId>, SelectedBackupAndLog> = BTreeMap::new();
     for backup in backups.iter().rev().filter(|it| it.manifest.revision <= to) {
@@ -234,6 +235,18 @@ fn select_backup_for_revision(
         nearest.record_restorable_revision(first, to);
     }
     Vec::new()
+}
+
+/// Drops the backups from before a quorum recovery if a backup from after it contains revision `to`. The recovery may
+/// have reused that revision, and the later write wins.
+fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
+    let has_target =
+        |it: &&StoredBackup| (it.manifest.compact_revision..=it.manifest.revision).contains(&to);
+    let histories: Vec<_> = backups.iter().filter(has_target).filter_map(history_id_of).collect();
+    let is_superseded = |own: RevisionHistoryId| {
+        histories.iter().any(|it| it.cluster == own.cluster && it.recoveries > own.recoveries)
+    };
+    backups.retain(|it| !history_id_of(it).is_some_and(is_superseded));
 }
 
 /// Looks up in the change log which revision the cluster had at `time`.
