@@ -188,6 +188,8 @@ pub struct LatestBackup {
     pub revision: Option<i64>,
     /// Whether the backup sets its own `spec.store`, which may differ from the cluster's store.
     pub has_own_store: bool,
+    /// URL of the store that holds the backup, including its prefix.
+    pub store_url: Option<String>,
     /// Completion time of the most recently completed backup.
     pub completed: Option<Timestamp>,
     /// Name and attempt count of the most recently started backup. `None` once that backup has finished.
@@ -246,6 +248,7 @@ impl LatestBackup {
                 self.name = backup.metadata.name.clone();
                 self.revision = status.revision;
                 self.has_own_store = backup.spec.store.is_some();
+                self.store_url = status.store.as_ref().map(|it| it.url(it.prefix()));
             }
         } else if let Some(message) = &status.message
             && self.failing.as_ref().is_none_or(|(at, _)| created >= *at)

@@ -75,6 +75,7 @@ impl BackupsView {
             latest.time = Some(time);
             latest.revision = known.revision;
             latest.has_own_store = false;
+            latest.store_url = None;
         }
         Some(Self {
             log,

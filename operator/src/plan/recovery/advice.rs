@@ -422,7 +422,11 @@ fn is_continuous_backup_revision_known(observed: &Observed) -> bool {
 fn restore_request_for_latest_backup(observed: &Observed, now: Timestamp) -> Option<Approval> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let name = latest.name.as_deref()?;
-    let is_elsewhere = latest.has_own_store && latest.revision > observed.logged_revision;
+    // `@latest` searches only the store that the spec names now.
+    let store = &observed.backups.as_ref()?.options.store;
+    let has_moved = latest.store_url.as_ref().is_some_and(|it| *it != store.url(store.prefix()));
+    let is_elsewhere =
+        (latest.has_own_store || has_moved) && latest.revision > observed.logged_revision;
     let target = if is_elsewhere { name } else { LATEST_RESTORE_TARGET };
     Some(restore_request_for_current_outage(target, observed, now))
 }
