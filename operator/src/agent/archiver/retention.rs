@@ -88,7 +88,9 @@ async fn expired_log_files(
         let Some(coverage) = histories.get(&history) else { return false };
         // The current history has not ended, however long the archiver was down.
         let is_over = history != current_history && coverage.until < oldest;
-        is_over || span.last <= coverage.base_backup_revision_at(oldest)
+        let base = coverage.base_backup_revision_at(oldest);
+        // A restore to a time needs the files that show how long the cluster stayed at the base revision.
+        is_over || span.last < base || (span.last == base && span.until < oldest)
     };
     Ok(files.into_iter().filter(is_expired).collect())
 }
