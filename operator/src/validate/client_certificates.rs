@@ -20,10 +20,13 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
     if desired.deleting || desired.requires_client_certificates() {
         return;
     }
-    if !inputs.pods.values().any(|pod| pod.tls == Some(TlsMode::Required)) {
+    let set = inputs.live.stateful_set.as_ref();
+    // Without pods, only the template shows what the members required.
+    let is_required = inputs.pods.values().any(|pod| pod.tls == Some(TlsMode::Required))
+        || inputs.pods.is_empty() && set.is_some_and(pod_template_requires_client_certs);
+    if !is_required {
         return;
     }
-    let set = inputs.live.stateful_set.as_ref();
     let why = match inputs.users {
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.

@@ -86,8 +86,7 @@ impl ReconcileRound<'_> {
                  {mode: Required, clientCertificates: true}";
             let condition = UserCondition::not_ready("ClientCertificatesRequired", why);
             self.write_user_statuses(&users, &condition).await?;
-            memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);
-            return Ok(true);
+            return self.disable_auth_before_restarts(observed, fingerprint).await;
         }
         if observed.membership.members().is_none() {
             self.write_user_statuses(&users, &cluster_unavailable_condition()).await?;
@@ -128,6 +127,39 @@ impl ReconcileRound<'_> {
             .await?;
         }
         Ok(Some(users.accepted))
+    }
+
+    /// Disables the authentication that earlier EtcdUsers left enabled. Returns whether members may restart now.
+    async fn disable_auth_before_restarts(
+        &self,
+        observed: &Observed,
+        fingerprint: u64,
+    ) -> Result<bool, ReconcileFailed> {
+        let voters = observed.responding_voters();
+        let voter = voters.iter().find(|(pod, _)| pod.tls == Some(TlsMode::Required));
+        let is_due = observed.membership.members().is_some()
+            && !observed.status.join.authentication
+            && observed.others.urls.is_empty();
+        let Some((pod, _)) = voter.filter(|_| is_due) else { return Ok(true) };
+        let dial = self.context.backend.etcd.as_ref();
+        let Ok(member) = self.connections.connect_to_pod(dial, pod).await else { return Ok(false) };
+        let inherited = &observed.status.join.users;
+        let Ok(found) = read_auth_state(&member, &BTreeMap::new(), inherited).await else {
+            return Ok(false);
+        };
+        if diff::is_auth_enabled_by_operator(&found) {
+            if !self.executor().is_spec_current().await? {
+                return Ok(false);
+            }
+            self.context.lease.ensure_lease_held()?;
+            if member.change_access(&AccessChange::Disable).await.is_err() {
+                return Ok(false);
+            }
+            let cluster = &self.desired.identity.name;
+            info!(cluster, "disabled etcd authentication");
+        }
+        self.context.memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);
+        Ok(true)
     }
 
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
