@@ -108,6 +108,11 @@ pub(super) fn tls_config_lines(desired: &Desired) -> String {
     lines
 }
 
+/// Whether a member's config `file` makes etcd verify client certificates.
+pub(crate) fn config_checks_client_certs(file: &str) -> bool {
+    file.contains(&format!("trusted-ca-file: {CA_BUNDLE_MOUNT}/{CA_BUNDLE_KEY}\n"))
+}
+
 fn needs_certificates(desired: &Desired) -> bool {
     desired.tls.is_some() || desired.peers != PeerListeners::Plain
 }

@@ -29,8 +29,9 @@ use crate::{
     k8s::lookup::find_by_name,
     memory::UserSyncOutcome,
     observe::Observed,
+    plan::effective_spec::{EffectiveSpec, choose_spec},
     report,
-    resources::tls::user_secret_name,
+    resources::tls::{config_checks_client_certs, user_secret_name},
 };
 use diff::AuthState;
 
@@ -66,7 +67,8 @@ impl ReconcileRound<'_> {
             return Ok(true);
         };
         let requires_certs = desired.requires_client_certificates();
-        let all_require = all_require_client_certificates(desired, observed);
+        let all_require = all_require_client_certificates(desired, observed)
+            || requires_certs && self.applied_settings_require_certs(observed);
         let mut fingerprint = DefaultHasher::new();
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut fingerprint);
@@ -179,6 +181,18 @@ impl ReconcileRound<'_> {
             write_user_status(self.context, user, &condition).await?;
         }
         Ok(())
+    }
+
+    /// Whether an edit is postponed, and every member runs with earlier settings that require client certificates.
+    fn applied_settings_require_certs(&self, observed: &Observed) -> bool {
+        let (Some(set), Some(files)) = (&observed.stateful_set, &observed.config) else {
+            return false;
+        };
+        let mut pods = observed.pods.values();
+        choose_spec(self.desired, observed, self.context.backend.clock.now())
+            == EffectiveSpec::Applied
+            && files.values().any(|file| config_checks_client_certs(file))
+            && pods.all(|pod| pod.tls == Some(TlsMode::Required) && pod.template == set.template)
     }
 
     /// Returns a user's `Ready` condition. `is_name_taken` means etcd has a user of that name that the operator did not
