@@ -160,7 +160,12 @@ pub(in crate::plan) fn is_config_fenced(
 ) -> bool {
     let name = member_config::file_name(&desired.identity, ordinal);
     let file = observed.config.as_ref().and_then(|files| files.get(&name));
-    file.is_some_and(|file| member_config::is_fenced(file))
+    if let Some(file) = file {
+        return member_config::is_fenced(file);
+    }
+    // Losing the ConfigMap must not lift the fence of a stopped member.
+    let is_listed = |entry: &String| parse_fence_entry(desired, entry).0 == Some(ordinal);
+    desired.fenced.iter().any(is_listed) && !is_serving(observed, ordinal)
 }
 
 fn is_fence_requested(desired: &Desired, ordinal: u32, id: u64) -> bool {
