@@ -28,6 +28,9 @@ pub(in crate::plan) fn replace_member_on_deleted_pvc(cluster: &Cluster<'_>) -> R
     if cluster.has_learners() {
         return RuleOutcome::Settled;
     }
+    if let Some(waiting) = steps::wait_if_external_voter_is_down(cluster) {
+        return RuleOutcome::Wait(waiting);
+    }
     let name = cluster.desired.identity.member_name(ordinal);
     let is_safe = cluster.voters().any(|voter| is_serving_from_intact_pvc(cluster, voter));
     if cluster.voter_count() <= cluster.desired.size || !is_safe {
@@ -55,7 +58,8 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
 /// Whether a learner beyond the desired size is needed to replace a voter whose PVC was deleted. The cluster may have
 /// one extra member per such voter.
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {
-    let size = usize::try_from(cluster.desired.size).unwrap_or(usize::MAX);
+    // One voter needs an intact PVC even while a scale-down to 0 waits.
+    let size = usize::try_from(cluster.desired.size.max(1)).unwrap_or(usize::MAX);
     // Includes unresponsive voters, because their PVCs may also have been deleted.
     let may_go = cluster.voters().filter(|it| !is_serving_from_intact_pvc(cluster, *it)).count();
     has_voter_on_deleted_pvc(cluster) && cluster.members.len() <= size.saturating_add(may_go)
@@ -90,6 +94,10 @@ pub(in crate::plan) fn postpone_scale_to_zero(
 /// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
 /// later scale-down would remove anyway.
 fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
+    // The external members take over, so the scale-down needs no replacements.
+    if cluster.desired.size == 0 && cluster.external_voters().count() >= cluster.voters().count() {
+        return None;
+    }
     let observed = cluster.observed;
     cluster
         .voters()

@@ -28,7 +28,10 @@ pub(in crate::plan) fn replace_outdated_volumes(
     if let Some(action) = remove_learner_on_old_storage_class(cluster) {
         return RuleOutcome::Act(action);
     }
-    if !is_replacement_needed(cluster, now) || cluster.gate.unhealthy_voters().next().is_some() {
+    if !is_replacement_needed(cluster, now)
+        || evacuate::has_voter_on_deleted_pvc(cluster)
+        || cluster.gate.unhealthy_voters().next().is_some()
+    {
         return RuleOutcome::Settled;
     }
     if maintenance::is_outside_maintenance_window(desired, now) {
@@ -77,6 +80,7 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
         && cluster.gate.unhealthy_voters().next().is_none();
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
         && !is_surplus
+        && !evacuate::has_voter_on_deleted_pvc(cluster)
         && is_replacement_needed(cluster, now)
         && !maintenance::is_outside_maintenance_window(cluster.desired, now)
         && !cluster.voters().any(is_down_for_long)
@@ -102,7 +106,6 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
         && volumes::database_size_if_too_large(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         && fence::wait_while_fenced(cluster).is_none()
-        && !evacuate::has_voter_on_deleted_pvc(cluster)
 }
 
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod

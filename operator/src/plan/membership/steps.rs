@@ -76,7 +76,7 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
 
 /// Returns a reason not to add a member while an external voter is down, because etcd would reject the addition. Only
 /// the user can repair or remove that voter.
-fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
+pub(super) fn wait_if_external_voter_is_down(cluster: &Cluster<'_>) -> Option<Waiting> {
     let observed = cluster.observed;
     // Not answering the operator is not enough. The leader must have no connection to the voter either, or the user
     // must have approved its removal.
