@@ -10,7 +10,10 @@
 //! Source: this project guarantees that the existing cluster is not harmed if the operator's members are partitioned or
 //! deleted, or if the migration is abandoned.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::Invariant;
 use crate::{Observation, destructive_call::CallEffect};
@@ -18,6 +21,9 @@ use crate::{Observation, destructive_call::CallEffect};
 /// The last part of the annotation key `etcd.etcd.io/remove-members`. In that annotation, the user lists the external
 /// members that the operator may remove.
 const REMOVE_MEMBERS_ANNOTATION_SUFFIX: &str = "remove-members";
+
+/// How long after an approval was last seen the operator may still send a removal that it had already begun.
+const WITHDRAWAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct ExternalMembersKeepMajority {
@@ -28,6 +34,8 @@ pub struct ExternalMembersKeepMajority {
     /// Whether, at the previous check, the user had approved removing all external voters. A promotion since then is
     /// allowed even if the approval is now gone, because the promotion may have come first.
     was_approved: bool,
+    /// When the annotation was last seen to name each external member.
+    last_named: BTreeMap<u64, Duration>,
 }
 
 impl Invariant for ExternalMembersKeepMajority {
@@ -51,8 +59,15 @@ impl Invariant for ExternalMembersKeepMajority {
             annotations.filter(|(key, _)| key.ends_with(REMOVE_MEMBERS_ANNOTATION_SUFFIX));
         let approvals: Vec<&String> = approvals.map(|(_, value)| value).collect();
         let is_named = |id: &u64| approvals.iter().any(|value| value.contains(&format!("{id:x}")));
+        let named = self.external.iter().copied().filter(is_named);
+        self.last_named.extend(named.map(|id| (id, observed.at)));
+        let may_remove = |id: &u64, sent: Duration| {
+            self.last_named.get(id).is_some_and(|at| sent <= *at + WITHDRAWAL_GRACE_PERIOD)
+        };
         let removed = observed.destructive_calls.iter().find_map(|record| match &record.act {
-            CallEffect::RemovesMember(id) if self.external.contains(id) && !is_named(id) => {
+            CallEffect::RemovesMember(id)
+                if self.external.contains(id) && !may_remove(id, record.at) =>
+            {
                 Some(format!(
                     "the operator's call {} removed external member {id:x}, but the \
                      remove-members annotation does not name that member",
@@ -157,5 +172,9 @@ mod tests {
         assert!(rule.judge(&removes(2)).expect("a violation").contains("does not name"));
         assert_eq!(rule.judge(&removes(5)), None);
         assert_eq!(rule.judge(&approved(removes(2))), None);
+        assert_eq!(rule.judge(&removes(3)), None, "sent before the withdrawal");
+        let mut late = removes(1);
+        late.destructive_calls[0].at = Duration::from_secs(4);
+        assert!(rule.judge(&late).is_some(), "sent after the withdrawal");
     }
 }

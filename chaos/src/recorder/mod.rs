@@ -92,8 +92,9 @@ impl CallRecorder {
         let pods = self.pods.as_ref()?;
         let selected = self.world.with_api_server_state(|api| deleted_collection_items(api, call));
         let targets = CallTarget::all_from_call(call, &selected);
-        if let Some(record) =
-            targets.iter().find_map(|it| self.detect_write_to_unowned_object(call, *it))
+        if let Some(record) = targets
+            .iter()
+            .find_map(|it| self.detect_write_to_unowned_object(call, *it, request_body))
         {
             return Some(record);
         }
@@ -148,9 +149,14 @@ impl CallRecorder {
         &self,
         call: &OutgoingCall,
         target: CallTarget<'_>,
+        request_body: &[u8],
     ) -> Option<DestructiveCall> {
-        let object =
-            self.world.with_api_server_state(|api| unowned::unowned_object(api, target))?;
+        let object = self.world.with_api_server_state(|api| {
+            let object = unowned::unowned_object(api, target)?;
+            let is_late = call.name == "PATCH persistentvolumeclaims"
+                && unowned::is_late_claim_patch(api, target, &object, request_body);
+            (!is_late).then_some(object)
+        })?;
         if self.adapter.is_some() && !unowned::is_managed_by_user(&object) {
             return None;
         }

@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use operator::cluster::identity::USE_VOLUMES_ANNOTATION;
+use operator::cluster::identity::{CLUSTER_UID_LABEL, USE_VOLUMES_ANNOTATION};
 use serde_json::Value;
 use simulator::kubernetes::api::{ApiServer, resource::STATEFUL_SETS};
 
@@ -36,6 +36,19 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
         || clusters.iter().any(|cluster| has_cluster_uid_label(&object, cluster))
         || target.plural == "persistentvolumeclaims" && is_stateful_set_claim(api, target);
     (!is_ours).then_some(object)
+}
+
+/// Whether `patch` may come from a reconcile that began before the cluster of `claim` was deleted. A patch that names
+/// an existing cluster is an adoption instead.
+pub(super) fn is_late_claim_patch(
+    api: &ApiServer,
+    target: CallTarget<'_>,
+    claim: &Value,
+    patch: &[u8],
+) -> bool {
+    let (patch, clusters) = (String::from_utf8_lossy(patch), list_clusters(api, target.namespace));
+    let mut uids = clusters.iter().filter_map(|it| it["metadata"]["uid"].as_str());
+    claim["metadata"]["labels"][CLUSTER_UID_LABEL].is_string() && !uids.any(|it| patch.contains(it))
 }
 
 /// Whether only the user has written `object`, according to its `managedFields`. Status updates are ignored.

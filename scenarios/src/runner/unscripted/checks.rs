@@ -31,6 +31,9 @@ const IMPOSSIBLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
+const VERSION_CHANGE_LACKS_STORE: &str = "the store in spec.backup.store does not exist in the \
+    simulator. The operator must save a backup there before it changes the etcd version";
+
 enum ExpectationProgress {
     Done,
     /// The expectation is not met yet. The text says what is still missing.
@@ -267,11 +270,9 @@ impl ScenarioRun<'_> {
                      reason {reason}"
                 )),
                 (None, Ok(())) if is_ready => Done,
-                (None, _) if lacks_backup_store_for_version_change(&run.oracles.object) => DeadEnd(
-                    "the store in spec.backup.store does not exist in the simulator. The operator \
-                     must save a backup there before it changes the etcd version"
-                        .to_owned(),
-                ),
+                (None, _) if lacks_backup_store_for_version_change(&run.oracles.object) => {
+                    DeadEnd(VERSION_CHANGE_LACKS_STORE.to_owned())
+                }
                 (None, Err(missing)) if is_ready => {
                     Waiting(format!("the cluster is Ready, but {missing}"))
                 }
@@ -340,6 +341,9 @@ impl ScenarioRun<'_> {
             let is_rejected = spec::spec_rejection(&run.oracles.object).is_some();
             Ok(match is_rejected || run.read_pvc_sizes_and_objects(&cluster).await? != before {
                 true => Done,
+                false if lacks_backup_store_for_version_change(&run.oracles.object) => {
+                    DeadEnd(VERSION_CHANGE_LACKS_STORE.to_owned())
+                }
                 false => Waiting(format!(
                     "the operator neither applied nor rejected the change to {}",
                     json_path::first_leaf_path(patch.value())
