@@ -186,6 +186,11 @@ pub struct BackupVersionTooNewError {
     pub reader: EtcdVersion,
 }
 
+/// The oldest etcd version for which the operator restores backups. An older `etcdutl` cannot raise the revision during
+/// a restore, so watchers would see revisions go backwards.
+pub(crate) const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion =
+    EtcdVersion { major: 3, minor: 5, patch: 10 };
+
 impl EtcdVersion {
     /// Checks that this etcd version can restore a backup created by etcd `backup_version`. A backup from a later minor
     /// release is rejected. An unparsable `backup_version` passes, so etcd itself decides during the restore.

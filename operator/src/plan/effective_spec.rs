@@ -13,7 +13,7 @@ use super::{
     restore::in_place,
 };
 use crate::{
-    api::version::EtcdVersion,
+    api::version::{EtcdVersion, MIN_ETCD_VERSION_FOR_RESTORE},
     etcd::MemberStatusResponse,
     observe::{Observed, PodView},
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
@@ -114,12 +114,13 @@ fn has_pull_error(observed: &Observed, image: &String) -> bool {
     problems.any(|it| it.starts_with("ImagePullBackOff") || it.starts_with("ErrImagePull"))
 }
 
-/// Whether a requested in-place restore needs an etcd upgrade: its backup comes from a later minor version, which the
-/// version `running` cannot read. The user's restore request then also counts as approval for the upgrade.
+/// Whether a requested in-place restore needs an etcd upgrade, because the version `running` cannot restore at all or
+/// cannot read the backup. The user's restore request then also counts as approval for the upgrade.
 fn restore_needs_upgrade(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {
-    let made_by =
-        in_place::restore_source_if_ready(desired, observed).and_then(|source| source.etcd_version);
-    made_by.is_some_and(|it| it.is_later_minor_than(running))
+    in_place::restore_source_if_ready(desired, observed).is_some_and(|source| {
+        running < MIN_ETCD_VERSION_FOR_RESTORE
+            || source.etcd_version.is_some_and(|it| it.is_later_minor_than(running))
+    })
 }
 
 fn awaits_upgrade_backup(desired: &Desired, observed: &Observed, running: EtcdVersion) -> bool {

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::Maintenance,
     observe::{ClaimView, Observed},
-    plan::{audit::audit, plan},
+    plan::{Action, audit::audit, plan},
     resources::stateful_set::PVC_REPLACEMENT_ALLOWED_ANNOTATION,
     validate::Desired,
 };
@@ -124,4 +124,18 @@ fn only_a_migrated_spare_member_waits_for_the_claim_template() {
     assert_step(&state, "remove member 3");
     state.1.claims.get_mut(&3).expect("a PVC").class = Some("fast".to_owned());
     assert_step(&state, "recreate the StatefulSet");
+}
+
+#[test]
+fn a_pvc_that_was_enlarged_by_hand_does_not_keep_a_shrink_from_finishing() {
+    let (mut desired, mut observed) = moving(THREE, &[0, 1, 2]);
+    let large = Quantity("2Gi".into());
+    desired.claims.annotations.insert("etcd.etcd.io/largest-spec-size".into(), large.0.clone());
+    let claim = observed.claims.get_mut(&0).expect("a PVC");
+    (claim.requested, claim.capacity) = (Some(large.clone()), Some(large.clone()));
+    claim.created_for = Some("fast/1Gi".to_owned());
+    assert!(plan(&desired, &observed, NOW).shrinks_volumes, "new PVCs get the size in the spec");
+    desired.storage_size = large;
+    let action = plan(&desired, &observed, NOW).action;
+    assert!(matches!(action, Some(Action::GrowVolume { ordinal: 0, .. })), "{action:?}");
 }

@@ -80,7 +80,7 @@ impl<'a> JoinSettings<'a> {
     fn external_members_need_our_peer_ca(&self, target: &DesiredCertificates<'_>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
-            && !self.is_membership_unknown
+            && (!self.is_membership_unknown || target.joined.is_some_and(|it| !it.peers.is_empty()))
             && self.has_peer_tls
             && target.joined.is_none_or(|it| it.peer_signer.is_none())
     }

@@ -22,7 +22,7 @@ use crate::{
         restore_target::{
             InvalidRestoreTarget, RESTORE_TARGET_PREFIX, RestoreTarget, missing_at_sign_hint,
         },
-        version::EtcdVersion,
+        version::{EtcdVersion, MIN_ETCD_VERSION_FOR_RESTORE},
     },
     cluster::{
         desired::{Desired, RestoreSource},
@@ -36,10 +36,6 @@ use crate::{
 
 /// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
 pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
-
-/// The oldest etcd version for which the operator restores backups. An older `etcdutl` cannot raise the revision during
-/// a restore, so watchers would see revisions go backwards.
-const MIN_ETCD_VERSION_FOR_RESTORE: EtcdVersion = EtcdVersion { major: 3, minor: 5, patch: 10 };
 
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
@@ -308,7 +304,7 @@ impl RestoreResolver<'_> {
         source: Result<RestoreSource, RestoreSourceError>,
         pre_restore_backup: PreRestoreBackup,
     ) -> RestoreView {
-        let is_too_old = self.desired.version < MIN_ETCD_VERSION_FOR_RESTORE;
+        let is_too_old = self.version_after_restore() < MIN_ETCD_VERSION_FOR_RESTORE;
         let source = match source {
             _ if !self.has_image => Err(NO_AGENT_IMAGE_MESSAGE.to_owned()),
             // A drill cluster has no watchers, so it needs no revision bump.
@@ -605,14 +601,18 @@ impl RestoreResolver<'_> {
         status: &EtcdBackupStatus,
     ) -> Result<(), String> {
         let made = status.etcd_version.as_deref().unwrap_or_default();
-        let version = self.desired.postponed_version.unwrap_or(self.desired.version);
-        if let Err(why) = version.check_can_restore(made) {
+        if let Err(why) = self.version_after_restore().check_can_restore(made) {
             return Err(format!("EtcdBackup {name} {why}. Set spec.version to {}", why.made));
         }
         if status.authentication == Some(true) && !self.desired.can_operator_log_in() {
             return Err(format!("EtcdBackup {name} {CERTIFICATES_REQUIRED_MESSAGE}"));
         }
         Ok(())
+    }
+
+    /// Returns the newest etcd version that a restore can use. A restore applies a postponed upgrade that it needs.
+    fn version_after_restore(&self) -> EtcdVersion {
+        self.desired.version.max(self.desired.postponed_version.unwrap_or(self.desired.version))
     }
 
     fn backup_api(&self) -> Api<EtcdBackup> {

@@ -63,8 +63,10 @@ fn originally_requested_class_and_size(claim: &ClaimView) -> Option<(&str, &str)
 /// Whether `claim` was created for a smaller size than the spec has now. That record must be cleared, or the PVC would be
 /// exempt from a later shrink to that size.
 pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool {
-    originally_requested_class_and_size(claim).is_some_and(|(_, size)| {
-        quantity::is_less(&Quantity(size.to_owned()), &desired.storage_size)
+    originally_requested_class_and_size(claim).is_some_and(|(class, size)| {
+        // The record is still needed if an admission webhook has changed the class.
+        (class.is_empty() || claim.class.as_deref() == Some(class))
+            && quantity::is_less(&Quantity(size.to_owned()), &desired.storage_size)
     })
 }
 
@@ -113,13 +115,16 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
     })
 }
 
-/// Whether the volume claim template has a size that the database does not fit on. A PVC of that size would lower the
-/// quota below the database's size, and would not be expanded while the spec names that size.
+/// Whether a shrink is rejected and the volume claim template is smaller than the existing PVCs. A PVC from that template
+/// would not be expanded, and could lower the quota below the database's size.
 pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: &Observed) -> bool {
     let size = claim_template(observed).and_then(|it| it.requested.as_ref());
+    let exceeds_template = |other: &Option<Quantity>| {
+        size.zip(other.as_ref()).is_some_and(|(size, other)| quantity::is_less(size, other))
+    };
+    let mut oversized = observed.claims.values().filter(|it| is_oversized(desired, it));
     database_size_if_too_large(desired, observed).is_some()
-        && observed.claims.values().any(|it| it.bound && is_oversized(desired, it))
-        && size.is_some_and(|it| !quantity::is_less(&desired.storage_size, it))
+        && oversized.any(|it| exceeds_template(&it.requested) && exceeds_template(&it.capacity))
 }
 
 /// Whether the user has reverted a StorageClass change, for example because the new class does not work. The volume
