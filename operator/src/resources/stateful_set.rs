@@ -125,7 +125,8 @@ pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec
 /// EtcdCluster's UID.
 ///
 /// The operator sets it only once the PVCs match the spec. So PVCs that differed from the start are not replaced, such
-/// as those adopted from a deleted cluster, or those whose spec edit an earlier release rejected.
+/// as those adopted from a deleted cluster, or those whose spec edit an earlier release rejected. The exception is
+/// a StorageClass change that the deleted cluster had begun.
 pub const PVC_REPLACEMENT_ALLOWED_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
 /// The PVC annotation that records the StorageClass and size that the operator originally requested.
