@@ -164,7 +164,9 @@ pub(super) fn plan_from_restore_pod_state(
                 return plan_next_attempt(None, observed);
             }
             let lasts = trouble.is_some() && is_old;
-            let is_stuck = lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
+            // Only a new attempt creates the PVC again.
+            let lacks_claim = pod.node.is_none() && !observed.claims.contains_key(&0);
+            let is_stuck = lacks_claim || lasts && age.is_some_and(|age| age >= STUCK_POD_TIMEOUT);
             let step = is_stuck.then(|| RestoreStep::CleanUp { pod: pod.uid.clone() });
             restore_in_progress_plan(step, trouble.clone(), lasts)
         }
