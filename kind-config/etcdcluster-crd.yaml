@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "35"
+    etcd.etcd.io/crd-revision: "36"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -517,9 +517,9 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       to:
                         description: |-
-                          The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup. By
-                          default, the whole backup is restored. With `from: latest`, the default also includes all later writes that
-                          continuous backup has stored. A string or a number.
+                          The etcd revision or time to restore to. A time, such as 2026-12-20T10:03:00Z, requires continuous backup.
+                          Defaults to the revision of the named backup. With `from: latest`, defaults to the last write that was backed
+                          up. A string or a number.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -1650,15 +1650,14 @@ spec:
                   trustIssuerForClients:
                     description: |-
                       Whether members accept client certificates signed by the `issuerRef` issuer or by the CA in `secretRef`. Any
-                      such certificate then grants full access, or the permissions of the user in its common name. Defaults to false.
-                      Existing clusters that already accept these certificates default to true. Either true or false.
+                      such certificate then grants full access or, with etcd authentication, the access of the user in its common
+                      name. Defaults to false, except in existing clusters that already accept these certificates. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   trustJoinedCAForClients:
                     description: |-
-                      Whether members accept client certificates signed by the CA in `spec.bootstrap.join.secretRef`, which belongs to
-                      the etcd cluster that they joined. If unset, these certificates are accepted, and the `CertificatesValid`
-                      condition mentions this. Either true or false.
+                      Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
+                      `spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so. Either true or false.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-preserve-unknown-fields: true
@@ -1811,29 +1810,31 @@ spec:
                 type: array
               guest:
                 description: |-
-                  Whether the etcd cluster belongs to external members, as it does after `spec.bootstrap.join`. External members
-                  are not run by this EtcdCluster. They hold the data too and could continue alone, until the user approves their
-                  removal.
+                  Whether this EtcdCluster has joined an existing etcd cluster (`spec.bootstrap.join`) whose original members
+                  still own it. Those members are not run by this EtcdCluster. Until the user approves their removal, they also
+                  hold the data and could continue on their own.
                 type: boolean
               join:
-                description: Facts about the etcd cluster that this cluster has joined.
+                description: >-
+                  Information about the existing etcd cluster that this EtcdCluster joined
+                  through `spec.bootstrap.join`.
                 properties:
                   authentication:
                     description: |-
-                      Whether authentication was already enabled in the etcd cluster that this cluster joined. If so, the operator
-                      never disables authentication, and keeps the client certificates that it needs to log in.
+                      Whether the external etcd cluster already had authentication enabled when this cluster joined it. If so, the
+                      operator never disables authentication, and keeps the client certificates that it needs to log in.
                     type: boolean
                   removalApprovedAt:
                     description: |-
-                      Time at which the operator saw the user's approval to remove the joined cluster's original members. The operator
-                      removes those members only after a newer backup has completed. Absent if `spec.backup` is not set.
+                      Time at which the operator saw the approval to remove the members that this cluster is migrating from. The
+                      removal waits for a backup taken after this time. Absent if `spec.backup` is not set.
                     format: date-time
                     nullable: true
                     type: string
                   users:
                     description: |-
-                      Names of the etcd users that EtcdUser objects managed in the original cluster, before this cluster joined it.
-                      The operator leaves each user unchanged until an EtcdUser of that name refers to this cluster.
+                      etcd users inherited from the joined cluster, where EtcdUser objects managed them. The operator leaves such a
+                      user unchanged until this cluster has an EtcdUser of the same name.
                     items:
                       type: string
                     type: array
@@ -1959,8 +1960,8 @@ spec:
                       type: string
                     reason:
                       description: >-
-                        Why approval is needed, as a condition reason. The status condition with the
-                        same `reason` explains the action.
+                        Machine-readable reason why approval is needed. For details, see the status
+                        condition with the same `reason`.
                       type: string
                     value:
                       description: >-
@@ -2064,9 +2065,9 @@ spec:
                 type: object
               retentionPolicy:
                 description: |-
-                  Whether volumes are kept or deleted when their cluster is deleted. The policy does not apply to single members.
-                  Removing a member deletes its volume, because the other members have all committed data. A quorum recovery keeps the
-                  volumes of the members that it drops.
+                  Whether volumes are kept or deleted when their cluster is deleted. Regardless of this policy, removing a single
+                  member deletes its volume, because the other members hold all committed data. Members that are removed by a quorum
+                  recovery keep their volumes.
                 enum:
                 - Retain
                 - Delete
@@ -2078,8 +2079,8 @@ spec:
                 type: string
               settledRecoveries:
                 description: |-
-                  Number of quorum recoveries whose leftover volumes have been protected from deletion. These are the volumes of
-                  the members that a recovery removed.
+                  Number of quorum recoveries for which the operator has finished retaining the old volumes. A recovery removes
+                  all members but one, and the operator then protects their volumes from deletion.
                 format: int64
                 minimum: 0.0
                 type: integer
@@ -2101,9 +2102,8 @@ spec:
                     type: string
                   notAfter:
                     description: |-
-                      Expiry time of the server certificate. An overdue client or peer certificate may be reported here instead. A
-                      certificate is overdue if it was not renewed on time: the operator renews those that it issues four months
-                      before expiry.
+                      Expiry time of the server certificate. The operator renews its client and peer certificates four months before
+                      they expire. If one of those has missed its renewal and expires sooner, its expiry time is shown instead.
                     format: date-time
                     nullable: true
                     type: string
