@@ -44,6 +44,12 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         let step = format!("remove {name}");
         return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
+    // Volumes outlive a move to external members (see `delete_leftover_claim`), even if their PVCs were deleted.
+    if !cluster.others.is_empty()
+        && let Some(retain) = recover::retain_volume_of_deleted_pvc(desired, cluster.observed, None)
+    {
+        return RuleOutcome::Act(retain);
+    }
     if cluster.observed.leader() != Some(victim.id) {
         let why = RemovalReason::ScaleDown;
         return RuleOutcome::Act(Action::RemoveMember { ordinal, id: victim.id, why });
