@@ -9,7 +9,8 @@ pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 /// parse additions to [`MEMBER_ANNOTATION`].
 pub(crate) const JOINED_AUTHENTICATION_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
 
-/// Marks the PVC of a member that a quorum recovery dropped. A cluster that adopts the PVC does not start that member.
+/// Marks the PVC of a member that a quorum recovery dropped. A cluster that adopts the PVC starts that member only
+/// if no other member has data.
 pub(crate) const DROPPED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
 
 /// The suffix of the annotation value if the cluster uses peer TLS.

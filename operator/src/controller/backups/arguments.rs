@@ -50,13 +50,14 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
     rule.into_iter().flatten().collect()
 }
 
-/// Whether the cluster has an in-place restore request that is neither completed nor rejected.
+/// Whether the cluster has an in-place restore request that is neither completed nor rejected. A request that an
+/// older CRD cannot record never expires, so it does not count.
 fn is_restore_requested(cluster: &EtcdCluster) -> bool {
     let request = cluster.annotations().get(RESTORE_ANNOTATION);
     let Some((request, status)) = request.zip(cluster.status.as_ref()) else { return false };
     let recorded = status.restore.as_ref().filter(|it| it.request.as_ref() == Some(request));
     request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
-        && recorded.is_none_or(|it| it.phase != RestorePhase::Rejected)
+        && recorded.is_some_and(|it| it.phase != RestorePhase::Rejected)
 }
 
 /// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.

@@ -4,6 +4,7 @@
 //! Invariants: a stale cache neither grants nor revokes access. etcd auth is enabled only after every member requires
 //! client certificates, and disabled before any member stops requiring them.
 
+mod auth_switch;
 pub mod diff;
 
 use std::{
@@ -19,19 +20,18 @@ use tracing::{debug, info, warn};
 use super::{ReconcileContext, ReconcileFailed, reconcile_state::ReconcileRound};
 use crate::{
     api::{
-        EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, SpecError, TlsMode,
+        EtcdCluster, EtcdUser, EtcdUserStatus, MAX_USERS_PER_CLUSTER, READY, SpecError,
         version::EtcdVersion,
     },
-    cluster::{desired::Desired, identity::ClusterKey},
+    cluster::identity::ClusterKey,
     error::{error_chain_to_string, permanent_rejection},
     etcd::{AccessChange, EtcdCallError, MemberClient, Permissions},
     execute::write_status,
     k8s::lookup::find_by_name,
     memory::UserSyncOutcome,
     observe::Observed,
-    plan::effective_spec::{EffectiveSpec, choose_spec},
     report,
-    resources::tls::{config_checks_client_certs, user_secret_name},
+    resources::tls::user_secret_name,
 };
 use diff::AuthState;
 
@@ -67,8 +67,7 @@ impl ReconcileRound<'_> {
             return Ok(true);
         };
         let requires_certs = desired.requires_client_certificates();
-        let all_require = all_require_client_certificates(desired, observed)
-            || requires_certs && self.applied_settings_require_certs(observed);
+        let all_require = self.all_members_require_client_certs(observed);
         let mut fingerprint = DefaultHasher::new();
         let versions = users.iter().map(|it| (it.uid(), it.metadata.generation));
         versions.collect::<Vec<_>>().hash(&mut fingerprint);
@@ -131,39 +130,6 @@ impl ReconcileRound<'_> {
         Ok(Some(users.accepted))
     }
 
-    /// Disables the authentication that earlier EtcdUsers left enabled. Returns whether members may restart now.
-    async fn disable_auth_before_restarts(
-        &self,
-        observed: &Observed,
-        fingerprint: u64,
-    ) -> Result<bool, ReconcileFailed> {
-        let voters = observed.responding_voters();
-        let voter = voters.iter().find(|(pod, _)| pod.tls == Some(TlsMode::Required));
-        let is_due = observed.membership.members().is_some()
-            && !observed.status.join.authentication
-            && observed.others.urls.is_empty();
-        let Some((pod, _)) = voter.filter(|_| is_due) else { return Ok(true) };
-        let dial = self.context.backend.etcd.as_ref();
-        let Ok(member) = self.connections.connect_to_pod(dial, pod).await else { return Ok(false) };
-        let inherited = &observed.status.join.users;
-        let Ok(found) = read_auth_state(&member, &BTreeMap::new(), inherited).await else {
-            return Ok(false);
-        };
-        if diff::is_auth_enabled_by_operator(&found) {
-            if !self.executor().is_spec_current().await? {
-                return Ok(false);
-            }
-            self.context.lease.ensure_lease_held()?;
-            if member.change_access(&AccessChange::Disable).await.is_err() {
-                return Ok(false);
-            }
-            let cluster = &self.desired.identity.name;
-            info!(cluster, "disabled etcd authentication");
-        }
-        self.context.memory.record_user_sync(self.cluster, fingerprint, UserSyncOutcome::Settled);
-        Ok(true)
-    }
-
     /// Sets the condition reason `ClusterPaused` on each EtcdUser created or edited while the cluster is paused.
     async fn write_paused_user_statuses(&self) -> Result<(), ReconcileFailed> {
         let users =
@@ -181,18 +147,6 @@ impl ReconcileRound<'_> {
             write_user_status(self.context, user, &condition).await?;
         }
         Ok(())
-    }
-
-    /// Whether an edit is postponed, and every member runs with earlier settings that require client certificates.
-    fn applied_settings_require_certs(&self, observed: &Observed) -> bool {
-        let (Some(set), Some(files)) = (&observed.stateful_set, &observed.config) else {
-            return false;
-        };
-        let mut pods = observed.pods.values();
-        choose_spec(self.desired, observed, self.context.backend.clock.now())
-            == EffectiveSpec::Applied
-            && files.values().any(|file| config_checks_client_certs(file))
-            && pods.all(|pod| pod.tls == Some(TlsMode::Required) && pod.template == set.template)
     }
 
     /// Returns a user's `Ready` condition. `is_name_taken` means etcd has a user of that name that the operator did not
@@ -365,16 +319,6 @@ fn oldest_member_version(observed: &Observed) -> Option<EtcdVersion> {
 
 fn cluster_unavailable_condition() -> UserCondition {
     UserCondition::not_ready("ClusterUnavailable", "the cluster is not available yet")
-}
-
-/// Whether every member runs with a configuration that authenticates clients by certificate.
-fn all_require_client_certificates(desired: &Desired, observed: &Observed) -> bool {
-    let requires_certs = |tls: Option<TlsMode>, template: Option<&String>| {
-        tls == Some(TlsMode::Required) && template == Some(&desired.template_hash)
-    };
-    let mut pods = observed.pods.values();
-    desired.requires_client_certificates()
-        && pods.all(|pod| requires_certs(pod.tls, pod.template.as_ref()))
 }
 
 /// Reads from etcd the users and roles that concern the operator: `root`, `client`, the desired users, and the users

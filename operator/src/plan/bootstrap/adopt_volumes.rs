@@ -41,7 +41,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, probably because \
                      that member had just joined. If all other PVCs of the earlier cluster still \
-                     exist, delete PVC {name}. The operator then replaces the member"
+                     exist, delete PVC {name}. The operator then replaces the member, or \
+                     advises a quorum recovery if too few voters remain"
                 ));
             }
             None => {

@@ -124,8 +124,8 @@ pub(in crate::plan) fn restart_unfenced_member(
 }
 
 pub(in crate::plan) fn is_any_member_fenced(desired: &Desired, observed: &Observed) -> bool {
-    let files = observed.config.iter().flatten();
-    files.into_iter().any(|(_, file)| member_config::is_fenced(file)) && !desired.fenced.is_empty()
+    let mut listed = desired.fenced.iter().filter_map(|it| parse_fence_entry(desired, it).0);
+    listed.any(|it| observed.claims.contains_key(&it) && is_config_fenced(desired, observed, it))
 }
 
 fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
