@@ -168,6 +168,7 @@ fn check_member_removal(world: &World, slot: u8, reason: RemovalReason) -> Resul
         RemovalReason::ScaleDown
         | RemovalReason::VolumeOutdated
         | RemovalReason::LearnerLate
+        | RemovalReason::LearnerUnverified
         | RemovalReason::LearnerMisled => Err(BrokenRule::RemovedUnasked(slot)),
     }
 }

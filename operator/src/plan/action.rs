@@ -152,6 +152,8 @@ pub enum RemovalReason {
     /// The member's PVC has the wrong StorageClass or is larger than the spec asks for. The member is removed, and then
     /// added again with a new PVC.
     VolumeOutdated,
+    /// The learner may have corrupt data after a `CORRUPT` alarm. The operator removes it and adds it again.
+    LearnerUnverified,
 }
 
 impl Action {
@@ -342,6 +344,9 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerLate, .. } => {
                 write!(f, "remove learner {member}, which did not start or catch up in time")
+            }
+            Self::RemoveMember { why: RemovalReason::LearnerUnverified, .. } => {
+                write!(f, "remove learner {member}, whose data may be corrupt")
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,

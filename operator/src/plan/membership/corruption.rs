@@ -86,5 +86,18 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
     let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
     let gone = alarmed.find(|id| nobody_is || is_gone(*id));
-    gone.map_or(RuleOutcome::Settled, |id| RuleOutcome::Act(Action::DisarmAlarm { id }))
+    let Some(id) = gone else { return RuleOutcome::Settled };
+    RuleOutcome::Act(remove_unverified_learner(cluster).unwrap_or(Action::DisarmAlarm { id }))
+}
+
+/// Removes a learner before an alarm is disarmed. Only voters are compared, so the learner may be corrupt.
+fn remove_unverified_learner(cluster: &Cluster<'_>) -> Option<Action> {
+    let (ordinal, learner) = cluster.learners().next()?;
+    // A single voter may itself be the corrupt member.
+    let may_be_only_intact_copy = cluster.gate.voter_count() == 1 && learner.has_started();
+    let claim = cluster.observed.claims.get(&ordinal).filter(|_| may_be_only_intact_copy);
+    if let Some(claim) = claim.filter(|it| it.bound && it.kept.is_none()) {
+        return Some(recover::retain_volume(ordinal, claim));
+    }
+    Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::LearnerUnverified })
 }
