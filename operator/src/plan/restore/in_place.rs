@@ -17,7 +17,7 @@ use crate::{
         legacy_messages::{self, ABORT_RESTORE_HINT},
     },
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
-    etcd::Member,
+    etcd::{Member, MemberStatusResponse},
     observe::{ClaimView, Membership, Observed, PreRestoreBackup, has_member_0_been_restored},
     plan::{
         Action, Plan, Precondition, Waiting, first_pod_problem,
@@ -71,7 +71,7 @@ pub(in crate::plan) fn plan(
     }
     let source = restore_source_if_ready(desired, observed)?;
     if runs {
-        if source.unsaved
+        if (source.unsaved || has_corrupt_alarm(observed))
             && let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None)
         {
             return Some(Plan { action: Some(keep), ..restoring() });
@@ -210,7 +210,8 @@ fn restore_blocked_reason(
             To continue, remove the annotation etcd.etcd.io/fenced first";
         return Some(why.to_owned());
     }
-    let serves = runs && observed.membership.is_quorum_confirmed();
+    // A `CORRUPT` alarm blocks the replacement, so the restore retains the volume instead.
+    let serves = runs && observed.membership.is_quorum_confirmed() && !has_corrupt_alarm(observed);
     if serves && let Some(member) = deleted_claim::member_name_with_deleted_pvc(desired, observed) {
         return Some(format!(
             "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
@@ -223,6 +224,10 @@ fn restore_blocked_reason(
         return Some(why.to_owned());
     }
     restore::backup_too_large_message(desired, observed, source).or_else(refused)
+}
+
+fn has_corrupt_alarm(observed: &Observed) -> bool {
+    observed.all_reports().any(MemberStatusResponse::has_any_corrupt_alarm)
 }
 
 const STOP_WRITES_HINT: &str =
