@@ -159,9 +159,13 @@ pub(super) fn status_without_quorum(
     } else {
         ordinal.map(|ordinal| observed.unresponsive_reason(ordinal))
     };
+    // Quorum may have been lost before the status recorded a promotion.
+    let is_voter = observed.all_reports().any(|it| is_it(it.member_id) && !it.learner);
     MemberStatus {
         role: MemberRole::Unknown,
         healthy: false,
+        learner: member.learner && !is_voter,
+        learner_since: member.learner_since.clone().filter(|_| !is_voter),
         last_seen: last_seen(Some(member), answers, now),
         message,
         began_again: member.began_again || observed.second_cluster.is_some_and(is_it),
