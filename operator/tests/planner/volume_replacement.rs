@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::{
     api::Maintenance,
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, DroppedMemberDataRetention, Observed},
     plan::{Action, audit::audit, plan},
     resources::stateful_set::PVC_REPLACEMENT_ALLOWED_ANNOTATION,
     validate::Desired,
@@ -138,4 +138,23 @@ fn a_pvc_that_was_enlarged_by_hand_does_not_keep_a_shrink_from_finishing() {
     desired.storage_size = large;
     let action = plan(&desired, &observed, NOW).action;
     assert!(matches!(action, Some(Action::GrowVolume { ordinal: 0, .. })), "{action:?}");
+}
+
+#[test]
+fn a_member_on_a_retained_pvc_is_not_replaced() {
+    let mut state = moving(THREE, &[1, 2]);
+    state.1.claims.get_mut(&0).expect("a PVC").kept = Some(DroppedMemberDataRetention::Claim);
+    assert_step(&state, "nothing to do; waits: StorageClassRefused");
+}
+
+#[test]
+fn a_volume_is_retained_if_a_restore_left_data_on_it_that_has_no_backup() {
+    for backed_up in [None, Some("10".to_owned())] {
+        let (desired, mut observed) =
+            moving("want 1 on 3.5.21 bootstrapped\n pod 0\n claim 0\n demo-1 leader", &[1]);
+        let claim = observed.claims.get_mut(&0).expect("a PVC");
+        (claim.replaces, claim.backed_up) = (Some("b".to_owned()), backed_up.clone());
+        let action = plan(&desired, &observed, NOW).action.expect("an action");
+        assert_eq!(action.name(), if backed_up.is_some() { "DeleteClaim" } else { "KeepVolume" });
+    }
 }

@@ -162,8 +162,10 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
             }
     });
     let Some((&ordinal, claim)) = stale else { return RuleOutcome::Settled };
-    if !cluster.others.is_empty() && claim.bound && claim.kept.is_none() {
-        // Keep the volume: the external members that now hold the data may be shut down or reinitialized at any time.
+    // An in-place restore without a safety backup leaves the only copy of the earlier data on the volume.
+    let has_unsaved_data = claim.replaces.is_some() && claim.backed_up.is_none();
+    // External members that now hold the data may be shut down or reinitialized at any time.
+    if (has_unsaved_data || !cluster.others.is_empty()) && claim.bound && claim.kept.is_none() {
         return RuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
     RuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })

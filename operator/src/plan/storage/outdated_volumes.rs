@@ -6,7 +6,7 @@ use crate::{
     api::extra_wal_disk_bytes,
     cluster::defaults::database_capacity_bytes,
     k8s::quantity,
-    observe::{ClaimView, Observed},
+    observe::{ClaimView, DroppedMemberDataRetention, Observed},
     resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     validate::Desired,
 };
@@ -19,7 +19,9 @@ fn is_replacement_allowed(desired: &Desired) -> bool {
 
 /// Whether `claim` must be replaced to match the spec.
 pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool {
-    needs_storage_class_change(desired, claim) || is_oversized(desired, claim)
+    // A retained PVC is never deleted, so a new member would get it again.
+    claim.kept != Some(DroppedMemberDataRetention::Claim)
+        && (needs_storage_class_change(desired, claim) || is_oversized(desired, claim))
 }
 
 /// Whether `claim` must be replaced with a PVC of another StorageClass.
