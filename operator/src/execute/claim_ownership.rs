@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::{Executor, WriteFailed};
 use crate::{
-    api::{EtcdClusterStatus, PeerConnections, RetentionPolicy},
+    api::{EtcdClusterStatus, PeerConnections, RestorePhase, RetentionPolicy},
+    cluster::identity::RESTORE_ANNOTATION,
     observe::{self, LiveObjects},
     resources::{
         member_annotation::{
@@ -57,7 +58,7 @@ impl Executor<'_> {
             let may_wait = (delete || is_owned == delete) && phase != Some("Bound");
             let terminating = claim.metadata.deletion_timestamp.is_some();
             let recorded = claim.annotations().get(MEMBER_ANNOTATION).cloned();
-            let member = self.member_annotation_value(claim, status).or_else(|| recorded.clone());
+            let member = self.member_to_adopt(claim, live, status);
             let had_auth = claim.annotations().contains_key(JOINED_AUTHENTICATION_ANNOTATION);
             let has_auth = status.join.authentication || had_auth && status.cluster_id.is_none();
             let was_dropped = claim.annotations().contains_key(DROPPED_MEMBER_ANNOTATION);
@@ -92,6 +93,40 @@ impl Executor<'_> {
             }
         }
         refused.map_or(Ok(()), Err)
+    }
+
+    /// Returns the member annotation for `claim`. It names a restored member before that member starts, because the
+    /// member may accept writes while the operator is down. Cancelling the restore undoes that.
+    fn member_to_adopt(
+        &self,
+        claim: &PersistentVolumeClaim,
+        live: &LiveObjects,
+        status: &EtcdClusterStatus,
+    ) -> Option<String> {
+        let (identity, annotations) = (&self.desired.identity, claim.annotations());
+        let current = self.member_annotation_value(claim, status);
+        let current = current.or_else(|| annotations.get(MEMBER_ANNOTATION).cloned());
+        let replaces = annotations.get(stateful_set::REPLACED_CLUSTER_ID_ANNOTATION);
+        let is_unfinished = replaces.is_some() && replaces == status.cluster_id.as_ref();
+        let backup = annotations.get(stateful_set::RESTORED_BACKUP_NAME_ANNOTATION);
+        let Some(backup) = backup.filter(|_| is_unfinished) else { return current };
+        let (cluster, member) = identity.restored_cluster_and_member_id(backup, replaces);
+        let request = self.cluster.annotations().get(RESTORE_ANNOTATION);
+        let target = request.and_then(|it| it.split('/').nth(1));
+        let is_requested = target.is_some_and(|it| it.trim().eq_ignore_ascii_case(backup))
+            && status.restore.as_ref().is_some_and(|it| it.phase == RestorePhase::Restoring);
+        let mut files = live.config_map.iter().flat_map(|it| &it.data).flat_map(|it| it.values());
+        if !is_requested && files.all(|it| member_config::member_id(it) != Some(member)) {
+            return current.filter(|it| it.split('/').next() == status.cluster_id.as_deref());
+        }
+        let restored = MemberAnnotation {
+            cluster: format!("{cluster:x}"),
+            member: format!("{member:x}"),
+            claim: claim.uid()?,
+            version: self.desired.version.to_string(),
+            over_tls: identity.secure_peers,
+        };
+        Some(restored.to_string())
     }
 
     /// Uses the last written status, not the current observation, which varies with the members' responses.

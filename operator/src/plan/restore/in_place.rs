@@ -281,7 +281,14 @@ pub(in crate::plan) fn pending_restore_wait_reason(
 /// Returns the new cluster ID after an in-place restore, if etcd already reports that ID but the status does not.
 pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Option<u64> {
     let Membership::Known { cluster_id, .. } = &observed.membership else { return None };
-    let (expected, _) = lost_data::restored_ids_in_member_config(desired, observed)?;
+    // The PVC identifies the restored cluster even if the ConfigMap was lost.
+    let on_claim = || {
+        let replaces = observed.claims.get(&0)?.replaces.as_ref()?;
+        restore::restored_cluster_and_member_ids(desired, observed)
+            .filter(|_| observed.status.cluster_id.as_ref() == Some(replaces))
+    };
+    let (expected, _) =
+        lost_data::restored_ids_in_member_config(desired, observed).or_else(on_claim)?;
     (*cluster_id == expected).then_some(expected)
 }
 
