@@ -82,8 +82,8 @@ pub struct EtcdClusterStatus {
     /// the ID of the outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
-    /// Last etcd revision that continuous backup has stored. Set only while quorum is lost, so that the backup can be
-    /// compared with the surviving members' data.
+    /// Last etcd revision that continuous backup has stored. Set while quorum is lost and after continuous backup is
+    /// disabled, so that the backup can be compared with the surviving members' data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged_revision: Option<i64>,
     /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.

@@ -8,7 +8,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, JoinTarget, Membership, Observed, PodView,
+    ConnectionPool, JoinTarget, LogArchiverPodView, Membership, Observed, PodView,
     corruption::check_corruption,
     external_members, foreign_cluster, seeds,
     status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
@@ -77,7 +77,25 @@ pub async fn observe_etcd_members(
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
         observe_recoverable_revisions(&mut observed, dial).await;
     }
+    observe_end_of_disabled_log(&mut observed, dial).await;
     observed
+}
+
+/// Remembers how far a disabled continuous backup got, because the store can still restore that revision.
+async fn observe_end_of_disabled_log(observed: &mut Observed, dial: &dyn Dial) {
+    let Some(backups) = observed.backups.as_ref().filter(|it| it.options.continuous.is_none())
+    else {
+        return;
+    };
+    let reported = match &observed.unwanted_follower {
+        Some(pod) => scrape_archiver(pod, dial).await,
+        None => None,
+    };
+    let store = &backups.options.store;
+    let url = backups.latest.as_ref().and_then(|it| it.store_url.as_ref());
+    let is_same_store = url.is_none_or(|it| *it == store.url(store.prefix()));
+    observed.logged_revision =
+        reported.or(observed.status.logged_revision).filter(|_| is_same_store);
 }
 
 /// Records how recent the data is on each member and in the continuous backup. Used for advice after quorum loss.
@@ -121,6 +139,10 @@ async fn fetch_archived_revision(observed: &Observed, dial: &dyn Dial) -> Option
     let log = &observed.backups.as_ref()?.log;
     // An outdated pod may still report the log from before a recovery.
     let pod = log.follower.as_ref().filter(|it| it.made_from == log.made_from)?;
+    scrape_archiver(pod, dial).await
+}
+
+async fn scrape_archiver(pod: &LogArchiverPodView, dial: &dyn Dial) -> Option<i64> {
     let page = dial.page(pod.ip.as_deref()?, archiver_pod::ARCHIVER_HTTP_PORT, "/metrics");
     let page = timeout(STATUS_TIMEOUT, page).await.ok()?.ok()?;
     let revision = parse_metric(&page, LAST_ARCHIVED_REVISION_METRIC)?;

@@ -124,7 +124,7 @@ pub struct Observed {
     /// The MVCC revision of each running member, by ordinal. Taken from etcd's metrics, and only while the member list
     /// is unknown. Unlike the applied index, the revision does not go backwards when etcd is killed.
     pub revisions: BTreeMap<u32, u64>,
-    /// The last etcd revision that the continuous backup has stored. Read only while the member list is unknown.
+    /// The last etcd revision that the continuous backup has stored. Set only without quorum, or once it is disabled.
     pub logged_revision: Option<i64>,
     /// The result of comparing the members' data after a CORRUPT alarm.
     pub corruption: CorruptionVerdict,

@@ -134,7 +134,10 @@ fn status_with_recovery_fields(
         unused_approvals: previous.unused_approvals
             + u32::from(is_recovery_approval_expired(desired, observed, now)),
         lost_at_index: commit_index_at_quorum_loss(desired, observed, now),
-        logged_revision: observed.logged_revision,
+        // A recovery or restore starts a new history of revisions.
+        logged_revision: observed
+            .logged_revision
+            .filter(|_| !has_recovered && restored_cluster_id(desired, observed).is_none()),
         ..EtcdClusterStatus::default()
     }
 }
