@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::watcher::Event};
 
-use super::agents::is_agent_running;
+use super::{agents::is_agent_running, restores::BEFORE_RESTORE_ANNOTATION};
 use crate::{
     api::EtcdBackup,
     cluster::identity::ClusterIdentity,
@@ -190,6 +190,8 @@ pub struct LatestBackup {
     pub has_own_store: bool,
     /// URL of the store that holds the backup, including its prefix.
     pub store_url: Option<String>,
+    /// `CLUSTER_ID/TARGET` of the in-place restore that this backup preceded, if any.
+    pub before_restore: Option<String>,
     /// Completion time of the most recently completed backup.
     pub completed: Option<Timestamp>,
     /// Name and attempt count of the most recently started backup. `None` once that backup has finished.
@@ -248,6 +250,7 @@ impl LatestBackup {
                 self.name = backup.metadata.name.clone();
                 self.revision = status.revision;
                 self.has_own_store = backup.spec.store.is_some();
+                self.before_restore = backup.annotations().get(BEFORE_RESTORE_ANNOTATION).cloned();
                 self.store_url = status.store.as_ref().map(|it| it.url(it.prefix()));
             }
         } else if let Some(message) = &status.message

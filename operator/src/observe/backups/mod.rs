@@ -76,6 +76,7 @@ impl BackupsView {
             latest.revision = known.revision;
             latest.has_own_store = false;
             latest.store_url = None;
+            latest.before_restore = None;
         }
         Some(Self {
             log,

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use super::quorum_loss::LearnerDataCopy;
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
+    api::RestorePhase,
     cluster::identity::{
         ClusterIdentity, DATA_MOUNT, RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },
@@ -291,11 +292,14 @@ fn advice_without_survivor(
     learner: Option<&LearnerDataCopy>,
     now: Timestamp,
 ) -> Advice {
-    let restore = restore_request_for_latest_backup(observed, now);
+    let repeated = restore_target_to_repeat(observed);
+    let restore = repeated.map(|it| restore_request_for_current_outage(it, observed, now));
+    let restore = restore.or_else(|| restore_request_for_latest_backup(observed, now));
     let any = restore_request_for_current_outage("BACKUP", observed, now);
     let revision =
         backed_up_revision(observed).filter(|_| is_continuous_backup_revision_known(observed));
     let what = match (&restore, revision) {
+        _ if repeated.is_some() => "repeat the last restore, as no later backup exists".to_owned(),
         (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
         (None, _) => "restore an EtcdBackup".to_owned(),
@@ -330,6 +334,16 @@ fn advice_without_survivor(
         ),
     };
     Advice { message, approvals: restore.into_iter().collect() }
+}
+
+/// Returns the target of the last restore if the latest backup holds the data that this restore discarded.
+fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
+    let latest = observed.backups.as_ref()?.latest.as_ref()?;
+    let (replaced, _) = latest.before_restore.as_ref()?.split_once('/')?;
+    let restore = observed.status.restore.as_ref()?;
+    let mut request = restore.request.as_ref()?.split('/').map(str::trim);
+    let (cluster, target) = (request.next()?, request.next()?);
+    (restore.phase == RestorePhase::Completed && cluster == replaced).then_some(target)
 }
 
 /// Whether no member has ever responded: the status has neither a version nor a `lastSeen` time for any of them.
