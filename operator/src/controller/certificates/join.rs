@@ -77,12 +77,12 @@ impl<'a> JoinSettings<'a> {
 
     /// Whether members outside this operator's control must trust the operator's peer CA for peer TLS to work. The user
     /// has to configure that CA on those members by hand.
-    fn external_members_need_our_peer_ca(&self, target: &DesiredCertificates<'_>) -> bool {
+    fn external_members_need_our_peer_ca(&self, joined: Option<&JoinedClusterCas>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
-            && (!self.is_membership_unknown || target.joined.is_some_and(|it| !it.peers.is_empty()))
+            && (!self.is_membership_unknown || joined.is_some_and(|it| !it.peers.is_empty()))
             && self.has_peer_tls
-            && target.joined.is_none_or(|it| it.peer_signer.is_none())
+            && joined.is_none_or(|it| it.peer_signer.is_none())
     }
 
     /// Whether the rotation would switch the peer certificates to a CA that the external members may not trust.
@@ -91,7 +91,7 @@ impl<'a> JoinSettings<'a> {
         active: &ActiveCertificates,
         target: &DesiredCertificates<'_>,
     ) -> bool {
-        self.external_members_need_our_peer_ca(target)
+        self.external_members_need_our_peer_ca(target.joined)
             && !active.peer.is_signed_by(&target.signers.peers.current.certificate)
     }
 
@@ -115,11 +115,11 @@ impl<'a> JoinSettings<'a> {
     pub(super) fn block_restarts_after_ca_loss(
         &self,
         certificates: &mut Certificates,
-        target: &DesiredCertificates<'_>,
+        joined: &JoinedClusterCas,
         ca_secret: &str,
     ) {
         let Some(state) = &mut certificates.state else { return };
-        if self.external_members_need_our_peer_ca(target) && !state.useless.is_empty() {
+        if self.external_members_need_our_peer_ca(Some(joined)) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
                 "the cluster's CAs were lost, and the external members may not trust the new peer \

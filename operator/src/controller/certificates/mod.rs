@@ -301,7 +301,7 @@ impl CertificateReconciler<'_> {
         }
         self.join.block_restarts_after_ca_loss(
             &mut certificates,
-            &target,
+            &joined_cas,
             &identity.ca_secret_name(),
         );
         if !is_unchanged {
@@ -389,10 +389,11 @@ impl CertificateReconciler<'_> {
         self.publish_trust_bundle(in_use).await?;
         let useless = self.unusable_trust_bundles(in_use).await?;
         let is_settled = useless.is_empty();
-        Ok((
-            self.build_certificates(in_use, joined, None, useless)?,
-            CertStability::from_settled(is_settled),
-        ))
+        let mut certificates = self.build_certificates(in_use, joined, None, useless)?;
+        // Peer TLS stays on until the external members have left.
+        let ca_secret = self.desired.identity.ca_secret_name();
+        self.join.block_restarts_after_ca_loss(&mut certificates, &joined.cas, &ca_secret);
+        Ok((certificates, CertStability::from_settled(is_settled)))
     }
 
     fn build_certificates(
