@@ -13,7 +13,7 @@ use super::{
     status_request::{STATUS_TIMEOUT, StatusError},
 };
 use crate::{
-    api::{JoinStatus, MAX_USERS_PER_CLUSTER},
+    api::{JoinStatus, MAX_USERS_PER_CLUSTER, Phase},
     backend::{Dial, http_get::HttpGetError},
     error::error_chain_to_string,
     etcd::{EtcdCallError, LoginOutcome, MANAGED_ROLE_PREFIX, Member, SHARED_CLIENT_USER_NAME},
@@ -146,6 +146,28 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
             PeerTlsProblem::Untrusted(error.to_string())
         }
         _ => PeerTlsProblem::Unreachable(error_chain_to_string(failed)),
+    }
+}
+
+/// Sets `observed.status.join.authentication` if freshly restored data has authentication that no operator enabled.
+pub(super) async fn record_restored_auth(
+    observed: &mut Observed,
+    dial: &dyn Dial,
+    connections: &ConnectionPool,
+) {
+    let status = &observed.status;
+    let is_restored = status.restore.is_some() && status.phase == Phase::Creating;
+    if !is_restored || status.join.authentication || !observed.membership.is_quorum_confirmed() {
+        return;
+    }
+    let voter = observed.responding_voters().into_iter().find(|(pod, _)| pod.tls.is_some());
+    let Some((pod, _)) = voter else { return };
+    let Ok(member) = connections.connect_to_pod(dial, pod).await else { return };
+    if matches!(member.is_auth_enabled().await, Ok(true))
+        && let Ok(roles) = member.list_roles().await
+    {
+        let shared_role = [MANAGED_ROLE_PREFIX, SHARED_CLIENT_USER_NAME].concat();
+        observed.status.join.authentication = !roles.contains(&shared_role);
     }
 }
 

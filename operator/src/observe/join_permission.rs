@@ -81,6 +81,7 @@ pub(crate) async fn observe_members_and_authorize_join(
     }
     let dial = backend.etcd.as_ref();
     let mut observed = observe_etcd_members(identity, observed, dial, connections).await;
+    join_access::record_restored_auth(&mut observed, dial, connections).await;
     let is_tls_edit_held = desired.tls.as_ref().is_some_and(|it| it.kept.is_some());
     if is_tls_edit_held && observed.status.join.authentication {
         join_access::clear_auth_status_if_disabled(&mut observed, dial, connections).await;
