@@ -10,7 +10,7 @@ use super::schema;
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct JoinStatus {
-    /// Whether the external etcd cluster already had authentication enabled when this cluster joined it. If so, the
+    /// Whether authentication was already enabled in the joined cluster or in the restored backup. If so, the
     /// operator never disables authentication, and keeps the client certificates that it needs to log in.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub authentication: bool,

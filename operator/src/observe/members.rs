@@ -87,10 +87,13 @@ async fn observe_end_of_disabled_log(observed: &mut Observed, dial: &dyn Dial) {
     else {
         return;
     };
-    let reported = match &observed.unwanted_follower {
-        Some(pod) => scrape_archiver(pod, dial).await,
-        None => None,
-    };
+    // A recovery or restore clears the status field. An archiver that is still terminating has the old history.
+    let pod = observed.unwanted_follower.as_ref();
+    let reported =
+        match pod.filter(|it| it.gone_by.is_none() || observed.status.logged_revision.is_some()) {
+            Some(pod) => scrape_archiver(pod, dial).await,
+            None => None,
+        };
     let store = &backups.options.store;
     let url = backups.latest.as_ref().and_then(|it| it.store_url.as_ref());
     let is_same_store = url.is_none_or(|it| *it == store.url(store.prefix()));

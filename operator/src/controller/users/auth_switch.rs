@@ -43,7 +43,7 @@ impl ReconcileRound<'_> {
     ) -> Result<bool, ReconcileFailed> {
         let voters = observed.responding_voters();
         let voter = voters.iter().find(|(pod, _)| pod.tls == Some(TlsMode::Required));
-        let is_due = live_config_checks_client_certs(observed)
+        let is_due = (observed.config.is_none() || live_config_checks_client_certs(observed))
             && observed.membership.members().is_some()
             && !observed.status.join.authentication
             && observed.others.urls.is_empty();

@@ -343,7 +343,9 @@ fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
     let restore = observed.status.restore.as_ref()?;
     let mut request = restore.request.as_ref()?.split('/').map(str::trim);
     let (cluster, target) = (request.next()?, request.next()?);
-    (restore.phase == RestorePhase::Completed && cluster == replaced).then_some(target)
+    let has_newer_log = observed.logged_revision > latest.revision;
+    (restore.phase == RestorePhase::Completed && cluster == replaced && !has_newer_log)
+        .then_some(target)
 }
 
 /// Whether no member has ever responded: the status has neither a version nor a `lastSeen` time for any of them.

@@ -18,7 +18,10 @@ use crate::{
     },
     cluster::{desired::RestoreSource, identity::RESTORE_ANNOTATION},
     etcd::{Member, MemberStatusResponse},
-    observe::{ClaimView, Membership, Observed, PreRestoreBackup, has_member_0_been_restored},
+    observe::{
+        ClaimView, DroppedMemberDataRetention, Membership, Observed, PreRestoreBackup,
+        has_member_0_been_restored,
+    },
     plan::{
         Action, Plan, Precondition, Waiting, first_pod_problem,
         membership::deleted_claim,
@@ -210,13 +213,9 @@ fn restore_blocked_reason(
             To continue, remove the annotation etcd.etcd.io/fenced first";
         return Some(why.to_owned());
     }
-    // A `CORRUPT` alarm blocks the replacement, so the restore retains the volume instead.
-    let serves = runs && observed.membership.is_quorum_confirmed() && !has_corrupt_alarm(observed);
-    if serves && let Some(member) = deleted_claim::member_name_with_deleted_pvc(desired, observed) {
-        return Some(format!(
-            "the PVC of {member} was deleted, and stopping its pod would delete its data. The \
-             operator must replace that member before the restore can start"
-        ));
+    let serves = runs && observed.membership.is_quorum_confirmed();
+    if serves && let Some(why) = deleted_pvc_blocker(desired, observed) {
+        return Some(why);
     }
     if has_external {
         let why = "the cluster has external members, which would keep serving the old data. \
@@ -224,6 +223,23 @@ fn restore_blocked_reason(
         return Some(why.to_owned());
     }
     restore::backup_too_large_message(desired, observed, source).or_else(refused)
+}
+
+fn deleted_pvc_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
+    let member = deleted_claim::member_name_with_deleted_pvc(desired, observed)?;
+    let mut deleted = observed.claims.values().filter(|it| it.terminating);
+    let remedy = if !has_corrupt_alarm(observed) {
+        "The operator must replace that member before the restore can start"
+    } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
+        "The operator lacks permission to retain the volume. Save that member's data with `etcdctl \
+         snapshot save`, then delete its pod"
+    } else {
+        // The alarm blocks the replacement, so the restore retains the volume instead.
+        return None;
+    };
+    Some(format!(
+        "the PVC of {member} was deleted, and stopping its pod would delete its data. {remedy}"
+    ))
 }
 
 fn has_corrupt_alarm(observed: &Observed) -> bool {

@@ -52,8 +52,11 @@ fn expandable_claims<'a>(
 ) -> impl Iterator<Item = (&'a u32, &'a ClaimView)> {
     // A `NOSPACE` alarm blocks the replacement, so every PVC may be expanded then.
     let is_full = observed.all_reports().any(MemberStatusResponse::has_nospace_alarm);
-    let stays =
-        move |claim| is_full || !outdated_volumes::needs_storage_class_change(desired, claim);
+    let stays = move |claim| {
+        is_full
+            || !outdated_volumes::is_outdated(desired, claim)
+            || !outdated_volumes::needs_storage_class_change(desired, claim)
+    };
     observed.claims.iter().filter(move |(_, claim)| claim.bound && stays(claim))
 }
 
