@@ -348,12 +348,10 @@ impl Action {
             Self::RemoveMember { why: RemovalReason::LearnerUnverified, .. } => {
                 write!(f, "remove learner {member}, whose data may be corrupt")
             }
-            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => {
-                write!(
-                    f,
-                    "remove learner {member}, which wrongly started with a removed member's ID"
-                )
-            }
+            Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
+                f,
+                "remove learner {member}, which wrongly started with the ID of the member that it replaces"
+            ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")
             }
