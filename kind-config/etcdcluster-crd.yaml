@@ -1821,7 +1821,7 @@ spec:
                 properties:
                   authentication:
                     description: |-
-                      Whether the external etcd cluster already had authentication enabled when this cluster joined it. If so, the
+                      Whether authentication was already enabled in the joined cluster or in the restored backup. If so, the
                       operator never disables authentication, and keeps the client certificates that it needs to log in.
                     type: boolean
                   removalApprovedAt:
@@ -1852,8 +1852,8 @@ spec:
                 type: string
               loggedRevision:
                 description: |-
-                  Last etcd revision that continuous backup has stored. Set only while quorum is lost, so that the backup can be
-                  compared with the surviving members' data.
+                  Last etcd revision that continuous backup has stored. Set while quorum is lost and after continuous backup is
+                  disabled, so that the backup can be compared with the surviving members' data.
                 format: int64
                 nullable: true
                 type: integer
