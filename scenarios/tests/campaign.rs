@@ -158,7 +158,7 @@ fn ci_skips_no_saved_failure_file() {
 fn reports_state_that_nothing_was_tested() {
     let folder = tempfile::tempdir().expect("a folder");
     let (told, code) = run_with_scenario_file(folder.path(), "ci a.scenario --shard 2/2 --for 1ms");
-    assert!(code == Some(2) && told.contains("shard 2/2 has no runs"), "{told}");
+    assert!(code == Some(2) && told.contains("shard 2/2 has nothing to do"), "{told}");
     assert!(!read_file(folder.path(), "report/scenarios.xml").contains("<testcase"));
     for file in ["report/summary.md", "report/stories.xml"] {
         assert!(read_file(folder.path(), file).contains("nothing was tested"), "{file}");

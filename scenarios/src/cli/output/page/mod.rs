@@ -249,7 +249,7 @@ mod tests {
         }
         let long = Report { took: Duration::from_secs(400), ..sample_report() };
         let html = render_html(&long, &scenario, &sample_run_log());
-        assert!(html.contains("<h2>The last 120.00 s</h2>") && html.contains("All 400.00 s"));
+        assert!(html.contains("<h2>The last 120.00 s</h2>") && html.contains("run (400.00 s)"));
         let at = Duration::from_secs(2);
         let violations =
             vec![chaos::Violation { invariant: "a rule", at, evidence: String::new() }];
