@@ -33,8 +33,8 @@ pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }
 
-/// The status message while a restore is being aborted. With a CRD that lacks `status.restore`, it is the only record of
-/// the abort.
+/// The status message while a restore is being aborted. With a CRD that lacks `status.restore`, it is the only record
+/// of the abort.
 pub(crate) const ABORTING_RESTORE_MESSAGE: &str = "the restore is being cancelled. The cluster restarts with its \
     previous data once member 0 has stopped";
 

@@ -18,7 +18,7 @@ pub enum CorruptionVerdict {
     /// There is no alarm, or the hashes have not been compared yet.
     #[default]
     NotAsked,
-    /// Inconclusive: no majority has the same hash, or not all voters responded.
+    /// Inconclusive: no trustworthy majority has the same hash, or not all voters responded.
     Unclear,
     /// All voters have the same hash: the corrupt member was removed, or the alarm was false.
     Nobody,

@@ -9,6 +9,8 @@
 
 use std::collections::BTreeSet;
 
+use jiff::SignedDuration;
+
 use super::{ConnectionPool, Observed};
 pub use crate::memory::CorruptionVerdict;
 use crate::{
@@ -16,6 +18,18 @@ use crate::{
     cluster::quorum::quorum_size,
     etcd::{KvHash, MemberClient, MemberStatusResponse},
 };
+
+/// The PVCs of the initial members are normally all created within this period.
+const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1);
+
+impl Observed {
+    /// Whether member `ordinal` joined after member `other`, judging by the age of their PVCs.
+    pub(crate) fn has_joined_after(&self, ordinal: u32, other: u32) -> bool {
+        let created = |ordinal| self.claims.get(&ordinal)?.created;
+        let times = created(ordinal).zip(created(other));
+        times.is_some_and(|(own, other)| own.duration_since(other) > INITIAL_PVC_CREATION_PERIOD)
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct KeyspaceHash {
@@ -65,7 +79,38 @@ pub(super) async fn check_corruption(
             still.push((*id, *contents));
         }
     }
-    find_corrupt_members(&voters, &still)
+    let ordinal = |id| {
+        let mut reports = observed.reports.iter();
+        reports.find(|(_, it)| it.as_ref().is_ok_and(|it| it.member_id == id)).map(|it| *it.0)
+    };
+    let joined_after = |id, other| {
+        ordinal(id)
+            .zip(ordinal(other))
+            .is_some_and(|(it, other)| observed.has_joined_after(it, other))
+    };
+    match find_corrupt_members(&voters, &still) {
+        CorruptionVerdict::Of(minority)
+            if may_majority_be_corrupt(&minority, &still, joined_after) =>
+        {
+            CorruptionVerdict::Unclear
+        }
+        verdict => verdict,
+    }
+}
+
+/// Whether the majority may only be copies of one corrupt member. Separate faults do not give equal hashes, so if
+/// minority members agree, corruption has spread on one side. That may be the majority if one of its members is newer.
+fn may_majority_be_corrupt(
+    minority: &BTreeSet<u64>,
+    found: &[(u64, KeyspaceHash)],
+    joined_after: impl Fn(u64, u64) -> bool,
+) -> bool {
+    let (few, many): (Vec<&(u64, KeyspaceHash)>, Vec<_>) =
+        found.iter().partition(|(id, _)| minority.contains(id));
+    few.iter().any(|(id, hash)| {
+        few.iter().any(|(other, its)| other != id && its == hash)
+            && many.iter().any(|(other, _)| joined_after(*other, *id))
+    })
 }
 
 /// Hashes a member's keys. Returns `None` if a call fails, or if etcd accepted a write during the hashing. The CORRUPT
@@ -108,6 +153,18 @@ mod tests {
             (id, KeyspaceHash { revision: 9, compact_revision, hash })
         });
         find_corrupt_members(&voters, &found.collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_newer_majority_does_not_outvote_members_that_agree() {
+        let is_in_doubt = |hashes: [u32; 5], is_majority_newer: bool| {
+            let hashes = hashes.map(|hash| KeyspaceHash { revision: 1, compact_revision: 0, hash });
+            let found: Vec<_> = (1..).zip(hashes).collect();
+            may_majority_be_corrupt(&[1, 2].into(), &found, |_, _| is_majority_newer)
+        };
+        assert!(is_in_doubt([7, 7, 9, 9, 9], true));
+        assert!(!is_in_doubt([7, 7, 9, 9, 9], false));
+        assert!(!is_in_doubt([7, 8, 9, 9, 9], true));
     }
 
     #[test]

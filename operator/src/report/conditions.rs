@@ -472,7 +472,7 @@ fn is_corrupt_member_unknown(observed: &Observed) -> bool {
 /// correct data, so the user must delete none.
 const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. Any copy \
     may be the correct one, so do not delete any member. Once all respond, the operator replaces \
-    those that differ from the majority. If no majority agrees, follow the steps in \
+    those that differ from the majority. If this condition persists, follow the steps in \
     `kubectl etcd manual DataCorrupt`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is

@@ -1,4 +1,4 @@
-//! Orders turning etcd authentication on and off with the restarts that change whether client certificates are required.
+//! Orders turning etcd authentication on and off with the restarts that change the need for client certificates.
 
 use std::collections::BTreeMap;
 

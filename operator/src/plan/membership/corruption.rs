@@ -2,8 +2,6 @@
 //!
 //! A new member copies the leader's data, even if that is corrupt. A majority of equal hashes can therefore be wrong.
 
-use jiff::SignedDuration;
-
 use crate::{
     etcd::MemberStatusResponse,
     observe::CorruptionVerdict,
@@ -11,9 +9,6 @@ use crate::{
         Action, Cluster, DataLoss, RemovalReason, Waiting, outcome::RuleOutcome, recovery::recover,
     },
 };
-
-/// The PVCs of the initial members are normally all created within this period.
-const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1);
 
 /// Rejects `action` during a `CORRUPT` alarm if it could change which data the majority has. Adding a voter could give
 /// the corrupt data a majority, and a planned removal could delete the only intact copy.
@@ -60,18 +55,11 @@ pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
     let corrupt = corrupt_ordinals(cluster);
     corrupt.iter().find_map(|&ordinal| {
         let claim = cluster.observed.claims.get(&ordinal)?;
-        let may_be_intact = corrupt.len() > 1 || has_newer_voter(cluster, ordinal);
+        let may_be_intact = corrupt.len() > 1
+            || cluster.voters().any(|(other, _)| cluster.observed.has_joined_after(other, ordinal));
         (may_be_intact && claim.bound && claim.kept.is_none())
             .then(|| recover::retain_volume(ordinal, claim))
     })
-}
-
-/// Whether any voter joined after the member `ordinal`, judging by the age of their PVCs.
-fn has_newer_voter(cluster: &Cluster<'_>, ordinal: u32) -> bool {
-    let created = |ordinal| cluster.observed.claims.get(&ordinal)?.created;
-    let newest = cluster.voters().filter_map(|(ordinal, _)| created(ordinal)).max();
-    let times = newest.zip(created(ordinal));
-    times.is_some_and(|(newest, own)| newest.duration_since(own) > INITIAL_PVC_CREATION_PERIOD)
 }
 
 /// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the

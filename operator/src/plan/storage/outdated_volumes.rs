@@ -62,8 +62,8 @@ fn originally_requested_class_and_size(claim: &ClaimView) -> Option<(&str, &str)
     claim.created_for.as_ref()?.split_once('/')
 }
 
-/// Whether `claim` was created for a smaller size than the spec has now. That record must be cleared, or the PVC would be
-/// exempt from a later shrink to that size.
+/// Whether `claim` was created for a smaller size than the spec has now. That record must be cleared, or the PVC would
+/// be exempt from a later shrink to that size.
 pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool {
     originally_requested_class_and_size(claim).is_some_and(|(class, size)| {
         // The record is still needed if an admission webhook has changed the class.
@@ -117,8 +117,8 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
     })
 }
 
-/// Whether a shrink is rejected and the volume claim template is smaller than the existing PVCs. A PVC from that template
-/// would not be expanded, and could lower the quota below the database's size.
+/// Whether a shrink is rejected and the volume claim template is smaller than the existing PVCs. A PVC from that
+/// template would not be expanded, and could lower the quota below the database's size.
 pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: &Observed) -> bool {
     let size = claim_template(observed).and_then(|it| it.requested.as_ref());
     let exceeds_template = |other: &Option<Quantity>| {

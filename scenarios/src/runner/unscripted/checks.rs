@@ -165,7 +165,7 @@ impl ScenarioRun<'_> {
             .unwrap_or_else(|| describe_stuck_operator(resource))
     }
 
-    /// Detects a reported corruption that only the user can resolve, because the managed voters' hashes are inconclusive.
+    /// Detects a reported corruption that only the user can resolve, because the hashes are inconclusive.
     fn corruption_without_majority(
         &self,
         observed: &Observation,
@@ -180,7 +180,7 @@ impl ScenarioRun<'_> {
         let corrupt = managed.filter(|pod| self.user.pod_has_bit_flip(pod)).count();
         let intact = voters.len().checked_sub(external + corrupt)?;
         let (larger, smaller) = (intact.max(corrupt), intact.min(corrupt));
-        let is_conclusive = larger == voters.len() || larger > voters.len() / 2 && smaller > 0;
+        let is_conclusive = larger == voters.len() || larger > voters.len() / 2 && smaller == 1;
         let why = "the members' data differs, and no majority shows which is correct";
         (!is_conclusive).then(|| DeadEnd(why.to_owned()))
     }
