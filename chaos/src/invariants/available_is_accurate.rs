@@ -17,6 +17,8 @@ pub struct AvailableConditionIsAccurate {
     claim: GracePeriodTimer,
     /// The EtcdCluster's UID, and the number of voters in the last member list seen for that cluster.
     voters: Option<(String, usize)>,
+    /// The highest applied Raft index in the previous observation.
+    applied: Option<u64>,
 }
 
 impl Invariant for AvailableConditionIsAccurate {
@@ -42,7 +44,11 @@ impl Invariant for AvailableConditionIsAccurate {
         let is_silent = |id| id != 0 && observed.member_statuses().all(|member| member.id != id);
         let silent_leader =
             usize::from(observed.member_statuses().any(|member| is_silent(member.leader)));
-        let lost = voters > 0 && answer + silent_leader < voters / 2 + 1;
+        // A commit proves quorum, even if a partition hides most voters from the test.
+        let applied = observed.member_statuses().map(|member| member.applied).max();
+        let before = std::mem::replace(&mut self.applied, applied);
+        let commits = before.zip(applied).is_some_and(|(before, now)| now > before);
+        let lost = !commits && voters > 0 && answer + silent_leader < voters / 2 + 1;
         if !claims || !lost || observed.hindered || resource.deleting {
             self.claim.reset();
             return None;
@@ -83,6 +89,17 @@ mod tests {
              21.0 s (from 2.0 s to 23.0 s into the run). At most 20 s is allowed";
         assert_eq!(evidence, expected);
         assert_eq!(rule.judge(&reported_available(24, &[1])), None, "it is reported once");
+    }
+
+    #[test]
+    fn commits_prove_quorum_until_they_stop() {
+        let mut rule = AvailableConditionIsAccurate::default();
+        let violation = (1..90).find(|&at| {
+            let mut observed = reported_available(at, &[1]);
+            observed.pods[0].member.as_mut().unwrap().applied = at.min(40);
+            rule.judge(&observed).is_some()
+        });
+        assert_eq!(violation, Some(62));
     }
 
     #[test]
