@@ -553,3 +553,21 @@ fn only_durable_copy_is_kept_while_a_voter_is_down() {
         "4 pods, 4 configs, nothing to do; waits: LearnerStarting",
     );
 }
+
+/// Either member may return with its data, and only one of them is surplus.
+#[test]
+fn scale_down_waits_to_see_which_of_two_silent_members_is_dead() {
+    let action = |low: &str, high: &str| {
+        let (desired, observed) = read(&format!(
+            "want 4 on 3.5.21 bootstrapped
+             demo-0 voter {low}\n demo-1 leader\n demo-2 voter\n demo-3 voter\n demo-4 voter {high}"
+        ));
+        plan(&desired, &observed, NOW).action
+    };
+    let (down, dead) = ("down silent 1s", "down silent 90s");
+    assert_eq!(action("terminating", down), None);
+    assert_eq!(action(down, down), None);
+    assert!(matches!(action(dead, down), Some(Action::RemoveMember { ordinal: 0, .. })));
+    assert!(matches!(action(dead, dead), Some(Action::RemoveMember { ordinal: 4, .. })));
+    assert!(matches!(action("", down), Some(Action::RemoveMember { ordinal: 4, .. })));
+}

@@ -71,7 +71,7 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
 /// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
 ///
 /// An unreachable member is chosen instead in two cases:
-/// 1. Its ordinal is beyond the desired size.
+/// 1. Its ordinal is beyond the desired size, and the desired number of members respond.
 /// 2. Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
@@ -89,24 +89,34 @@ fn choose_member_to_remove<'a>(
     };
     let silent: Vec<_> = cluster.voters().filter(|it| is_silent(it.0, it.1)).collect();
     let highest = cluster.voters().last();
-    let too_many = silent.iter().rev().find(|it| it.0 >= desired.size);
-    let Some(silent) = too_many.or(silent.last()).copied() else { return Ok(highest) };
-    let costs_much = would_lose_fault_tolerance(cluster) || would_leave_too_few_copies(cluster);
-    if too_many.is_some() || !costs_much {
-        return Ok(if too_many.is_some() { Some(silent) } else { highest });
+    let Some(last) = silent.last().copied() else { return Ok(highest) };
+    if last.0 >= desired.size {
+        let responding = cluster.voters().count() - silent.len();
+        if u32::try_from(responding).is_ok_and(|it| it >= desired.size) {
+            return Ok(Some(last));
+        }
+    } else if !would_lose_fault_tolerance(cluster) && !would_leave_too_few_copies(cluster) {
+        return Ok(highest);
     }
-    let seen = cluster.observed.member_status_by_id(silent.1.id);
-    let since = seen.and_then(|member| member.last_seen.as_ref());
-    if since.is_some_and(|since| now.duration_since(since.0) >= DEAD_MEMBER_TIMEOUT) {
-        return Ok(Some(silent));
+    if let Some(dead) = silent.into_iter().rfind(|it| is_dead(cluster, *it, now)) {
+        return Ok(Some(dead));
     }
     Err(Waiting::VoterUnhealthy {
-        member: cluster.desired.identity.member_name(silent.0),
+        member: cluster.desired.identity.member_name(last.0),
         why: format!(
             "{}. If this member stays down, the scale-down removes it instead of a healthy member",
-            cluster.unhealthy_reason(silent.1.id)
+            cluster.unhealthy_reason(last.1.id)
         ),
     })
+}
+
+/// Whether an unreachable member has been down for [`DEAD_MEMBER_TIMEOUT`]. For a member that has never responded, the
+/// time counts from the creation of its pod.
+fn is_dead(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member), now: Timestamp) -> bool {
+    let Some(status) = cluster.observed.member_status_by_id(member.id) else { return false };
+    let pod = cluster.observed.pods.get(&ordinal).filter(|_| status.version.is_none());
+    let since = status.last_seen.as_ref().map(|it| it.0).or_else(|| pod?.created);
+    since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
 }
 
 fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
