@@ -1,4 +1,7 @@
 //! Keeps the PVCs' owner references and metadata in line with the spec and the status.
+//!
+//! Invariant: annotations never use the version or peer TLS mode in `Desired`. This module runs both before and after a
+//! reconcile corrects those values, so the PVC would be rewritten in a loop.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{ResourceExt, api::Patch};
@@ -14,13 +17,23 @@ use crate::{
             DROPPED_MEMBER_ANNOTATION, JOINED_AUTHENTICATION_ANNOTATION, MEMBER_ANNOTATION,
             MemberAnnotation,
         },
-        member_config, stateful_set,
+        member_config,
+        pod::ETCD_CONTAINER,
+        stateful_set,
     },
+    validate::version_from_image,
 };
 
 fn is_annotated_with_peer_tls(claim: &PersistentVolumeClaim) -> bool {
     let data = claim.annotations().get(MEMBER_ANNOTATION);
     data.is_some_and(|it| it.parse::<MemberAnnotation>().is_ok_and(|it| it.over_tls))
+}
+
+/// Returns the etcd version in the StatefulSet's pod template, if the image tag names one.
+fn template_version(live: &LiveObjects) -> Option<String> {
+    let pod = live.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()?;
+    let etcd = pod.containers.iter().find(|it| it.name == ETCD_CONTAINER)?;
+    Some(version_from_image(etcd.image.as_ref()?)?.to_string())
 }
 
 /// Whether a quorum recovery dropped the member that `annotation` names. An abandoned recovery configures the member
@@ -119,14 +132,23 @@ impl Executor<'_> {
         if !is_requested && files.all(|it| member_config::member_id(it) != Some(member)) {
             return current.filter(|it| it.split('/').next() == status.cluster_id.as_deref());
         }
+        let version = template_version(live).or_else(|| status.version.clone());
         let restored = MemberAnnotation {
             cluster: format!("{cluster:x}"),
             member: format!("{member:x}"),
             claim: claim.uid()?,
-            version: self.desired.version.to_string(),
-            over_tls: identity.secure_peers,
+            version: version.unwrap_or_else(|| self.cluster.spec.version.clone()),
+            over_tls: self.has_peer_tls(claim, status),
         };
         Some(restored.to_string())
+    }
+
+    fn has_peer_tls(&self, claim: &PersistentVolumeClaim, status: &EtcdClusterStatus) -> bool {
+        match &status.tls {
+            Some(tls) => tls.peers == PeerConnections::Secure,
+            // An older CRD prunes `status.tls`.
+            None => self.desired.tls.is_some() && is_annotated_with_peer_tls(claim),
+        }
     }
 
     /// Uses the last written status, not the current observation, which varies with the members' responses.
@@ -135,16 +157,13 @@ impl Executor<'_> {
         claim: &PersistentVolumeClaim,
         status: &EtcdClusterStatus,
     ) -> Option<String> {
-        let over_tls = status.tls.as_ref().map(|tls| tls.peers == PeerConnections::Secure);
         let member = status.members.iter().find(|it| it.volume == claim.metadata.uid)?;
         let data = MemberAnnotation {
             cluster: status.cluster_id.clone()?,
             member: member.id.clone(),
             claim: claim.metadata.uid.clone()?,
             version: member.version.clone()?,
-            // An older CRD prunes `status.tls`.
-            over_tls: over_tls
-                .unwrap_or_else(|| self.desired.tls.is_some() && is_annotated_with_peer_tls(claim)),
+            over_tls: self.has_peer_tls(claim, status),
         };
         Some(data.to_string())
     }
