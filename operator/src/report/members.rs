@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::truncate_to_seconds;
+use super::{has_member_stopped, truncate_to_seconds};
 use crate::{
     api::{MemberRole, MemberStatus},
     cluster::identity::ClusterIdentity,
@@ -18,7 +18,26 @@ use crate::{
     validate::Desired,
 };
 
+/// Never reports a member as healthy if [`has_member_stopped`], even if it still responds. The task that reports
+/// stopped members uses the same check, and the two would otherwise keep overwriting each other's status.
 pub(super) fn compute_member_statuses(
+    desired: &Desired,
+    observed: &Observed,
+    gate: &QuorumGate,
+    now: Timestamp,
+) -> Vec<MemberStatus> {
+    let mut members = observed_member_statuses(desired, observed, gate, now);
+    for member in &mut members {
+        if has_member_stopped(&desired.identity, member, &observed.pods) {
+            let ordinal = desired.identity.ordinal_of_name(&member.name);
+            member.healthy = false;
+            member.message = ordinal.map(|it| observed.unresponsive_reason(it));
+        }
+    }
+    members
+}
+
+fn observed_member_statuses(
     desired: &Desired,
     observed: &Observed,
     gate: &QuorumGate,

@@ -153,7 +153,9 @@ fn restore_test_status(observed: &Observed) -> Option<BackupStatus> {
 /// instead. Readiness is a good substitute, because its probe does a linearizable read and needs no credentials.
 fn ready_replicas(desired: &Desired, observed: &Observed, gate: &QuorumGate) -> u32 {
     let ready = match observed.membership {
-        Membership::Withheld => observed.pods.values().filter(|pod| pod.ready).count(),
+        Membership::Withheld => {
+            observed.pods.values().filter(|it| it.ready && it.is_running_and_not_deleted()).count()
+        }
         _ => external_members::managed_voter_counts(desired, observed, gate).1,
     };
     u32::try_from(ready).unwrap_or(u32::MAX)
