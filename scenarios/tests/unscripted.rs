@@ -127,3 +127,29 @@ fn the_oracles_detect_planted_bugs() {
         assert!(report.to_string().contains(rule), "{report}");
     }
 }
+
+/// The loop that this guards against stays below the rate limit of the write storm invariant.
+#[test]
+fn failing_status_writes_do_not_rewrite_the_pvc_annotation() {
+    let text = r#"unscripted
+cluster demo: size 1, version 3.6.16
+Kubernetes is 10 times slower
+
+step "upgrade"
+  create the cluster
+  expect the cluster converges within 5m
+  patch the spec with {version: "3.6.17"}
+  wait 5s
+  let the API server return conflicts for 40s
+  wait 45s
+
+finally
+  expect no invariant was violated
+"#;
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    let report = run_scenario_text(text, &["--trace", &file.path().to_string_lossy()]);
+    assert_eq!(report["verdict"], "pass", "{report}");
+    let trace = fs::read_to_string(file.path()).expect("a trace");
+    let patches = trace.matches("PATCH /api/v1/namespaces/default/persistentvolumeclaims/").count();
+    assert!((1..=10).contains(&patches), "{patches} patches");
+}

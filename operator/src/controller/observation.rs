@@ -150,8 +150,10 @@ impl ReconcileRound<'_> {
         let keeps = self.desired.retention == RetentionPolicy::Retain;
         objects.observed.refused_write = context.memory.recently_rejected_write(self.cluster);
         if objects.observed.refused_write.is_none() && (keeps || !self.desired.paused) {
-            let owned =
-                executor.reconcile_pvc_ownership(&objects.live, &objects.observed.status).await;
+            // After a failed status write, the stored status would revert the newer annotations.
+            let annotated = context.memory.annotated_status(self.cluster);
+            let status = annotated.as_ref().unwrap_or(&objects.observed.status);
+            let owned = executor.reconcile_pvc_ownership(&objects.live, status).await;
             if !record_write_rejection(&mut objects.observed, &owned) {
                 owned?;
             }

@@ -153,6 +153,10 @@ impl ReconcileRound<'_> {
         self.progress.status_is_due =
             report::differ_only_in_messages(&self.progress.written, &status)
                 && just_written.is_some_and(|age| age < MIN_STATUS_WRITE_INTERVAL);
+        let has_new_members = have_members_changed(&self.progress.written, &status);
+        if !has_new_members {
+            context.memory.set_annotated_status(self.cluster, None);
+        }
         let may_skip = status == self.progress.written || can_wait || self.progress.status_is_due;
         if may_skip || !self.executor().is_spec_current().await? {
             return Ok(true);
@@ -161,13 +165,14 @@ impl ReconcileRound<'_> {
             return Ok(false);
         }
         // A user who sees this status may delete the cluster at once, and a new cluster adopts what the PVCs record.
-        if observed.refused_write.is_none()
-            && have_members_changed(&self.progress.written, &status)
-            && let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await
-        {
-            debug!(error = %failed, "failed to annotate a PVC; the next reconcile retries");
+        if observed.refused_write.is_none() && has_new_members {
+            context.memory.set_annotated_status(self.cluster, Some(&status));
+            if let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await {
+                debug!(error = %failed, "failed to annotate a PVC; the next reconcile retries");
+            }
         }
         self.write_status(status).await?;
+        context.memory.set_annotated_status(self.cluster, None);
         Ok(true)
     }
 

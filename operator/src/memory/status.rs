@@ -21,6 +21,8 @@ pub(super) struct RememberedStatus {
     /// Whether the status in `written` was written by a task other than the running reconcile.
     is_concurrent: bool,
     response: Option<RecentApiResponse>,
+    /// The EtcdCluster's UID, and a status that the PVC annotations reflect but that is not written yet.
+    annotated: Option<Box<(Option<String>, EtcdClusterStatus)>>,
 }
 
 struct WrittenStatus {
@@ -63,6 +65,24 @@ impl ReconcileMemory {
             state.status.written = Some(WrittenStatus { seen, status });
             state.status.written_at = Some(Instant::now());
         });
+    }
+
+    /// Sets or clears the status that the PVCs are annotated with ahead of the status write.
+    pub(crate) fn set_annotated_status(
+        &self,
+        cluster: &EtcdCluster,
+        status: Option<&EtcdClusterStatus>,
+    ) {
+        let annotated = status.map(|it| Box::new((cluster.uid(), it.clone())));
+        self.with_cluster_memory(cluster, |state| state.status.annotated = annotated);
+    }
+
+    /// Returns the status that the PVCs were annotated with, if writing that status failed.
+    pub(crate) fn annotated_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
+        self.with_cluster_memory(cluster, |state| {
+            let (uid, status) = state.status.annotated.as_deref()?;
+            (*uid == cluster.metadata.uid).then(|| status.clone())
+        })
     }
 
     /// Records a status that a background task wrote. A reconcile that is already running gets this newer status from
