@@ -111,11 +111,15 @@ fn choose_member_to_remove<'a>(
 }
 
 /// Whether an unreachable member has been down for [`DEAD_MEMBER_TIMEOUT`]. For a member that has never responded, the
-/// time counts from the creation of its pod.
+/// time counts from the creation of its pod; a surplus one without a pod is dead at once.
 fn is_dead(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member), now: Timestamp) -> bool {
     let Some(status) = cluster.observed.member_status_by_id(member.id) else { return false };
-    let pod = cluster.observed.pods.get(&ordinal).filter(|_| status.version.is_none());
-    let since = status.last_seen.as_ref().map(|it| it.0).or_else(|| pod?.created);
+    let since = match (&status.last_seen, &status.version, cluster.observed.pods.get(&ordinal)) {
+        (Some(last_seen), ..) => Some(last_seen.0),
+        (None, Some(_), _) => None,
+        (None, None, Some(pod)) => pod.created,
+        (None, None, None) => return ordinal >= cluster.desired.size,
+    };
     since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
 }
 
