@@ -3,13 +3,15 @@
 //! Invariants: every backup uses its cluster's compression and encryption settings, even if a user created it or it has
 //! its own store.
 
+use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::{
-        Compression, EtcdBackup, EtcdCluster, RestorePhase, restore_target::RESTORE_TARGET_PREFIX,
+        Compression, EtcdBackup, EtcdCluster, REASON_RESTORE_REJECTED, RestorePhase,
+        restore_target::RESTORE_TARGET_PREFIX,
     },
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
     cluster::identity::RESTORE_ANNOTATION,
@@ -51,13 +53,25 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
 }
 
 /// Whether the cluster has an in-place restore request that is neither completed nor rejected. A request that an
-/// older CRD cannot record never expires, so it does not count.
+/// older CRD cannot record never expires, so it counts only until a condition reports it.
 fn is_restore_requested(cluster: &EtcdCluster) -> bool {
     let request = cluster.annotations().get(RESTORE_ANNOTATION);
     let Some((request, status)) = request.zip(cluster.status.as_ref()) else { return false };
-    let recorded = status.restore.as_ref().filter(|it| it.request.as_ref() == Some(request));
-    request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
-        && recorded.is_some_and(|it| it.phase != RestorePhase::Rejected)
+    let mut reasons = status.conditions.iter().map(|it| it.reason.as_str());
+    let is_open = match &status.restore {
+        Some(it) => it.request.as_ref() != Some(request) || it.phase != RestorePhase::Rejected,
+        None => !reasons.any(|it| ["RestorePending", REASON_RESTORE_REJECTED].contains(&it)),
+    };
+    is_open && request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
+}
+
+/// Whether `pod` predates the cluster's restore request, so that it may delete the backup to restore.
+pub(super) fn may_prune_restore_source(pod: &Pod, cluster: &EtcdCluster) -> bool {
+    let containers = pod.spec.iter().flat_map(|it| &it.containers);
+    let args = containers.flat_map(|it| it.command.iter().chain(&it.args).flatten());
+    let rule = args.skip_while(|it| *it != "--keep").nth(1);
+    let rule = rule.and_then(|it| serde_json::from_str::<serde_json::Value>(it).ok());
+    rule.is_some_and(|it| it["last"] != u32::MAX) && is_restore_requested(cluster)
 }
 
 /// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.
