@@ -90,7 +90,7 @@ pub(super) async fn check_corruption(
     };
     match find_corrupt_members(&voters, &still) {
         CorruptionVerdict::Of(minority)
-            if may_majority_be_corrupt(&minority, &still, joined_after) =>
+            if may_majority_be_corrupt(&minority, voters.len(), &still, joined_after) =>
         {
             CorruptionVerdict::Unclear
         }
@@ -100,15 +100,18 @@ pub(super) async fn check_corruption(
 
 /// Whether the majority may only be copies of one corrupt member. Separate faults do not give equal hashes, so if
 /// minority members agree, corruption has spread on one side. That may be the majority if one of its members is newer.
+/// A voter without a hash might agree with the minority.
 fn may_majority_be_corrupt(
     minority: &BTreeSet<u64>,
+    voter_count: usize,
     found: &[(u64, KeyspaceHash)],
     joined_after: impl Fn(u64, u64) -> bool,
 ) -> bool {
     let (few, many): (Vec<&(u64, KeyspaceHash)>, Vec<_>) =
         found.iter().partition(|(id, _)| minority.contains(id));
     few.iter().any(|(id, hash)| {
-        few.iter().any(|(other, its)| other != id && its == hash)
+        let is_confirmed = few.iter().any(|(other, its)| other != id && its == hash);
+        (is_confirmed || found.len() < voter_count)
             && many.iter().any(|(other, _)| joined_after(*other, *id))
     })
 }
@@ -159,11 +162,12 @@ mod tests {
     fn a_newer_majority_does_not_outvote_members_that_agree() {
         let is_in_doubt = |hashes: [u32; 5], is_majority_newer: bool| {
             let hashes = hashes.map(|hash| KeyspaceHash { revision: 1, compact_revision: 0, hash });
-            let found: Vec<_> = (1..).zip(hashes).collect();
-            may_majority_be_corrupt(&[1, 2].into(), &found, |_, _| is_majority_newer)
+            let found: Vec<_> = (1..).zip(hashes).filter(|(_, it)| it.hash != 0).collect();
+            may_majority_be_corrupt(&[1, 2].into(), 5, &found, |_, _| is_majority_newer)
         };
         assert!(is_in_doubt([7, 7, 9, 9, 9], true));
         assert!(!is_in_doubt([7, 7, 9, 9, 9], false));
+        assert!(is_in_doubt([7, 0, 9, 9, 9], true), "member 2 has no hash");
         assert!(!is_in_doubt([7, 8, 9, 9, 9], true));
     }
 
