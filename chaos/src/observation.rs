@@ -69,6 +69,8 @@ pub struct ObservedBackup {
     /// The ID of the etcd cluster whose data this backup must hold. Set only for the safety backup that is taken before
     /// an in-place restore.
     pub of_cluster: Option<u64>,
+    /// Whether the operator has bound the backup to an etcd cluster in `status.clusterID`.
+    pub has_cluster_id: bool,
     /// The backup's contents, once its status says that it is complete.
     pub content: Option<BackupContent>,
 }

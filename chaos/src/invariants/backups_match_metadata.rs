@@ -45,6 +45,13 @@ struct ObservedRevision {
     at: Duration,
 }
 
+impl ObservedRevision {
+    fn is_of_deleted_cluster(&self, observed: &Observation) -> bool {
+        observed.deleted >= Some(self.at)
+            && observed.member_statuses().all(|member| member.cluster != self.cluster)
+    }
+}
+
 impl Invariant for BackupsMatchMetadata {
     fn name(&self) -> &'static str {
         "a backup matches its metadata"
@@ -69,6 +76,10 @@ impl Invariant for BackupsMatchMetadata {
         for backup in &observed.backups {
             let before = self.before;
             let required = self.required.entry(backup.name.clone()).or_insert(before);
+            // A backup that was never bound to the deleted cluster is a request to back up the next one.
+            if !backup.has_cluster_id && backup.content.is_none() {
+                *required = required.filter(|it| !it.is_of_deleted_cluster(observed));
+            }
             // A fault that destroyed data since then may have lost acknowledged writes.
             let required = required.filter(|it| observed.destroyed.is_none_or(|at| at < it.at));
             if let Some(content) = &backup.content {
@@ -180,7 +191,8 @@ mod tests {
         of_cluster: Option<u64>,
         content: Option<BackupContent>,
     ) -> Option<ObservedBackup> {
-        Some(ObservedBackup { name: "b".to_owned(), uid: uid.to_owned(), of_cluster, content })
+        let (name, uid) = ("b".to_owned(), uid.to_owned());
+        Some(ObservedBackup { name, uid, of_cluster, has_cluster_id: true, content })
     }
 
     #[test]

@@ -106,8 +106,8 @@ pub struct EtcdBackupStatus {
     /// The cluster that was backed up, as NAMESPACE/NAME/UID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// ID of the etcd cluster at the time the backup was requested. If the ID changes before the backup is taken, for
-    /// example through a restore, the backup fails.
+    /// ID of the etcd cluster when the operator first saw this EtcdBackup. If the ID changes before the backup is
+    /// taken, for example through a restore, the backup fails.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// etcd revision of the backup. It contains every write up to this revision.

@@ -96,7 +96,7 @@ pub(crate) use workload_identity::google_token_audiences;
 /// The CRD annotation that holds the schema revision, used to determine which of two CRDs is newer.
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
-pub(crate) const CRD_REVISION: u32 = 36;
+pub(crate) const CRD_REVISION: u32 = 37;
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

@@ -54,6 +54,7 @@ impl User {
             name: text(&metadata["name"]),
             uid: text(&metadata["uid"]),
             of_cluster: id.and_then(|id| u64::from_str_radix(id, 16).ok()),
+            has_cluster_id: status["clusterID"].is_string(),
             content: (status["phase"] == "Completed").then(|| BackupContent {
                 cluster: text(&status["cluster"]),
                 revision: status["revision"].as_i64().unwrap_or_default(),
