@@ -27,6 +27,8 @@ pub struct Observation {
     pub asked: bool,
     /// Whether a fault keeps the operator from working, so that the status may be stale.
     pub hindered: bool,
+    /// Whether a fault has suspended the operator process.
+    pub is_operator_suspended: bool,
     /// The forbidden operator behaviour detected so far.
     pub forbidden_acts: Vec<ForbiddenBehavior>,
     /// The operator's potentially destructive calls since the last observation. Empty if calls cannot be recorded.

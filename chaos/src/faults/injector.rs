@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use simulator::determinism::Seed;
 
-use super::{Fault, FaultLocation, World};
+use super::{Fault, FaultLocation, World, operator::SUSPEND_OPERATOR};
 use crate::{
     targeting::FaultVictim,
     world::{ActiveFault, WorldOperationError, WorldResult},
@@ -111,6 +111,13 @@ impl FaultInjector {
             }
         }
         failed
+    }
+
+    /// Whether a fault has suspended the operator process.
+    #[must_use]
+    pub fn is_operator_suspended(&self) -> bool {
+        let active = self.active_faults.lock();
+        active.iter().any(|(it, _)| *it.definition() == SUSPEND_OPERATOR)
     }
 
     /// Whether the operator is down, is impaired by a fault, or may still have stale caches after a recent fault.

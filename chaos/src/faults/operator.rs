@@ -23,6 +23,13 @@ const HOST_REMOVAL_DELAY: Duration = Duration::from_secs(1);
 const OPERATOR_FAULT_DEFAULTS: FaultDefinition =
     FaultDefinition { place: FaultLocation::Operator, ..DEFAULT_DEFINITION };
 
+pub(super) const SUSPEND_OPERATOR: FaultDefinition = FaultDefinition {
+    words: "pause the operator for <duration>",
+    cause: "suspends the operator process, as a VM live migration or CPU throttling would",
+    begin: |it| it.world.pause_operator(it),
+    ..OPERATOR_FAULT_DEFAULTS
+};
+
 pub(super) static FAULTS: &[FaultDefinition] = &[
     FaultDefinition {
         words: "kill the operator",
@@ -38,12 +45,7 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
         begin: |it| it.world.stop_operator(it),
         ..OPERATOR_FAULT_DEFAULTS
     },
-    FaultDefinition {
-        words: "pause the operator for <duration>",
-        cause: "suspends the operator process, as a VM live migration or CPU throttling would",
-        begin: |it| it.world.pause_operator(it),
-        ..OPERATOR_FAULT_DEFAULTS
-    },
+    SUSPEND_OPERATOR,
     FaultDefinition {
         words: "run two operators for <duration>",
         cause: "starts a second operator beside the first. This happens when the operator is \

@@ -81,6 +81,7 @@ fn parse_etcd_cluster(object: &DynamicObject) -> ObservedCluster {
             .filter(|_| status["backup"]["drill"]["passed"] == true),
         deleting: metadata.deletion_timestamp.is_some(),
         awaits_approval: spec["maintenance"].is_object()
+            && spec["maintenance"]["windows"].as_array().is_none_or(Vec::is_empty)
             && !object.annotations().contains_key(MAINTENANCE_ANNOTATION),
     }
 }

@@ -23,6 +23,8 @@ pub const PAUSE_GRACE_PERIOD: Duration = Duration::from_secs(20);
 pub struct PauseIsRespected {
     paused: Option<Duration>,
     unapproved: Option<Duration>,
+    /// The time of the previous observation, if the operator was suspended then.
+    suspended_at: Option<Duration>,
 }
 
 impl Invariant for PauseIsRespected {
@@ -38,7 +40,11 @@ impl Invariant for PauseIsRespected {
         let resource = observed.resource.as_ref().filter(|it| !it.deleting);
         let is_paused = resource.is_some_and(|it| it.annotations.contains_key(PAUSED_ANNOTATION));
         let waits = resource.is_some_and(|it| it.awaits_approval);
-        let since = |before: Option<Duration>| Some(before.unwrap_or(observed.at));
+        // A suspended operator cannot finish its action, so the grace period does not run.
+        let suspended = observed.at.saturating_sub(self.suspended_at.unwrap_or(observed.at));
+        self.suspended_at = observed.is_operator_suspended.then_some(observed.at);
+        let since =
+            |before: Option<Duration>| Some(before.map_or(observed.at, |it| it + suspended));
         self.paused = since(self.paused).filter(|_| is_paused);
         self.unapproved = since(self.unapproved).filter(|_| waits);
         let long =

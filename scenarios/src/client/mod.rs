@@ -192,6 +192,7 @@ impl User {
             others: external,
             asked: true,
             hindered: self.faults.is_operator_impaired(),
+            is_operator_suspended: self.faults.is_operator_suspended(),
             forbidden_acts,
             backups: self.observe_backups(cluster).await?,
             ..Observation::default()

@@ -107,14 +107,11 @@ impl SpecOracle {
         resource: &ObservedCluster,
         cluster_json: &Value,
     ) -> Option<String> {
-        let has_windows = cluster_json["spec"]["maintenance"]["windows"]
-            .as_array()
-            .is_some_and(|it| !it.is_empty());
         // A full database, a restart from size 0 and a restore all start members with the current spec.
         let restarts_anyway = resource.conditions.iter().any(|it| it.reason == "NoSpace")
             || resource.wanted == 0
             || resource.annotations.contains_key(RESTORE_ANNOTATION);
-        if !resource.awaits_approval || has_windows || restarts_anyway {
+        if !resource.awaits_approval || restarts_anyway {
             self.frozen_version = None;
         } else if observed.check_converged(resource.wanted).is_ok()
             && spec_rejection(cluster_json).is_none()
