@@ -43,6 +43,8 @@ pub struct Observation {
     pub went_back: u32,
     /// IDs of the former voters that were seen to leave the cluster. Their data may still be on a volume.
     pub removed_voters: BTreeSet<u64>,
+    /// The newest member list so far, with its applied index. It may come from an earlier observation.
+    pub last_member_list: Option<(u64, MemberList)>,
     /// The cluster's EtcdBackups, sorted by name.
     pub backups: Vec<ObservedBackup>,
 }
@@ -260,15 +262,22 @@ impl Observation {
         self.went_back > 0 && voters.is_some_and(|voters| !voters.contains(&member))
     }
 
-    /// Sets `removed_voters` by comparing the membership with that of the `previous` observation.
+    /// Sets `removed_voters` by comparing the membership with the last one known to the `previous` observation.
     pub fn track_removed_voters(&mut self, previous: &Self) {
         let mut removed = previous.removed_voters.clone();
+        let known = previous.last_member_list.as_ref().map(|(applied, list)| (*applied, list));
+        let mut known = known.or_else(|| previous.newest_member_list());
         if let Some((applied, list)) = self.newest_member_list() {
             // A lagging member's list may lack a voter that was added later.
-            let earlier = previous.newest_member_list().filter(|(index, _)| *index <= applied);
+            let earlier = known.filter(|(index, _)| *index <= applied);
             removed.extend(earlier.iter().flat_map(|(_, list)| list.voter_ids()));
             removed.retain(|id| list.members.iter().all(|it| it.id != *id));
+            // After a restore, the current list has a lower index.
+            if known.is_none() || earlier.is_some() || list.linearizable {
+                known = Some((applied, list));
+            }
         }
+        self.last_member_list = known.map(|(applied, list)| (applied, list.clone()));
         self.removed_voters = removed;
     }
 
@@ -351,5 +360,19 @@ pub(crate) mod example {
             asked: true,
             ..Observation::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::example::{observation_at, voter};
+
+    #[test]
+    fn a_removal_is_noticed_across_an_observation_without_a_member_list() {
+        let mut gap = observation_at(2, 10, &[], &[]);
+        gap.track_removed_voters(&observation_at(1, 10, &[voter(1), voter(2)], &[1, 2]));
+        let mut after = observation_at(3, 11, &[voter(1)], &[1]);
+        after.track_removed_voters(&gap);
+        assert_eq!(after.removed_voters, [2].into());
     }
 }
