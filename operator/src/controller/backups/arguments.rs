@@ -3,7 +3,6 @@
 //! Invariants: every backup uses its cluster's compression and encryption settings, even if a user created it or it has
 //! its own store.
 
-use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
@@ -63,15 +62,6 @@ fn is_restore_requested(cluster: &EtcdCluster) -> bool {
         None => !reasons.any(|it| ["RestorePending", REASON_RESTORE_REJECTED].contains(&it)),
     };
     is_open && request.split('/').next().map(str::trim) == status.cluster_id.as_deref()
-}
-
-/// Whether `pod` predates the cluster's restore request, so that it may delete the backup to restore.
-pub(super) fn may_prune_restore_source(pod: &Pod, cluster: &EtcdCluster) -> bool {
-    let containers = pod.spec.iter().flat_map(|it| &it.containers);
-    let args = containers.flat_map(|it| it.command.iter().chain(&it.args).flatten());
-    let rule = args.skip_while(|it| *it != "--keep").nth(1);
-    let rule = rule.and_then(|it| serde_json::from_str::<serde_json::Value>(it).ok());
-    rule.is_some_and(|it| it["last"] != u32::MAX) && is_restore_requested(cluster)
 }
 
 /// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.

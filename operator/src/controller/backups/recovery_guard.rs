@@ -9,7 +9,6 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::arguments::may_prune_restore_source;
 use crate::{
     api::EtcdCluster,
     observe::{AgentPod, AgentState, agent_pod_view},
@@ -29,7 +28,7 @@ pub(super) fn annotate_recovery_count(pod: &mut Value, cluster: &EtcdCluster) {
     }
 }
 
-/// Returns a backup pod's state. A pending pod counts as failed if a quorum recovery or restore request outdates it.
+/// Returns a backup pod's state. A pod is reported as failed if a quorum recovery happened while it was pending.
 pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> AgentPod {
     let mut view = agent_pod_view(pod);
     let recorded = pod.annotations().get(RECOVERY_COUNT_ANNOTATION);
@@ -41,10 +40,6 @@ pub(super) fn backup_pod_state(pod: &Pod, cluster: Option<&EtcdCluster>) -> Agen
              the pod was pending"
                 .to_owned();
         view.state = AgentState::Failed { message, finished: view.created };
-    } else if is_pending && cluster.is_some_and(|it| may_prune_restore_source(pod, it)) {
-        let message =
-            "the backup pod must be recreated, because it could delete the backup to restore";
-        view.state = AgentState::Failed { message: message.to_owned(), finished: view.created };
     }
     view
 }
