@@ -415,13 +415,14 @@ fn restore_can_be_aborted_if_the_first_member_fails_to_start() {
     fail_image_pull(&mut observed);
     let stops = plan(&desired, &observed, NOW);
     assert_eq!((stops.replicas, &stops.config), (Some(0), &None));
-    let aborting =
-        report::compute_status(&desired, &observed, &stops, &ActionOutcome::Nothing, NOW);
+    // The cache may not show a newly created pod yet.
     observed.pods.clear();
     observed.membership = Membership::NotAsked;
     observed.stateful_set.as_mut().expect("a set").replicas = 0;
-    assert_eq!(plan(&desired, &observed, NOW).replicas, Some(1), "no abort is recorded");
-    observed.status = aborting;
+    let waits = plan(&desired, &observed, NOW);
+    assert_eq!((waits.replicas, &waits.config), (Some(0), &None));
+    observed.status =
+        report::compute_status(&desired, &observed, &waits, &ActionOutcome::Nothing, NOW);
     let back = plan(&desired, &observed, NOW);
     assert_eq!(back.replicas, Some(0));
     observed.config = back.config;

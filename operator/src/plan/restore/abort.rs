@@ -33,11 +33,9 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Pl
 
 /// Whether an in-place restore is being aborted: the user cancelled it while the restored member was not running.
 pub(crate) fn is_restore_being_aborted(desired: &Desired, observed: &Observed) -> bool {
-    // A member that was stopped for any other reason may have accepted writes.
-    let is_stopped_for_abort = are_all_pods_stopping(observed) && is_abort_recorded(observed);
     has_member_0_been_restored(&desired.identity, observed)
         && is_abort_requested(observed)
-        && (is_stopped_for_abort || is_first_member_failing(observed))
+        && (are_all_pods_stopping(observed) || is_first_member_failing(observed))
 }
 
 fn are_all_pods_stopping(observed: &Observed) -> bool {
