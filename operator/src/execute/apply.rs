@@ -46,7 +46,7 @@ use crate::{
 
 /// Says where the member list for the cluster's Kubernetes objects comes from. It normally comes from etcd. If etcd
 /// cannot provide it, it comes from the ConfigMap that the operator last wrote.
-struct MemberListSource<'a> {
+struct MemberListProvenance<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
     /// Existing objects that have a name the cluster needs, but do not belong to it. The operator never writes them.
@@ -86,7 +86,7 @@ impl Executor<'_> {
         if self.memory.are_objects_known_in_sync(self.cluster, fingerprint) {
             return Ok(());
         }
-        let membership = MemberListSource {
+        let membership = MemberListProvenance {
             is_from_etcd: observed.membership.members().is_some(),
             config: live.config_map.as_ref(),
             unowned: &observed.strangers,
@@ -132,7 +132,7 @@ impl Executor<'_> {
         plan: &Plan,
         is_draining: bool,
         live: &LiveObjects,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
@@ -179,7 +179,7 @@ impl Executor<'_> {
         &self,
         service: &Value,
         live: &LiveObjects,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = service["metadata"]["name"].as_str().unwrap_or_default();
         let live = live.services.get(name);
@@ -201,7 +201,7 @@ impl Executor<'_> {
     async fn apply_network_policy(
         &self,
         live: &LiveObjects,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let Some(known) = &live.policy else { return Ok(true) };
         if let Some(options) = &self.desired.network_policy {
@@ -230,7 +230,7 @@ impl Executor<'_> {
     /// bootstrap an empty cluster. A list with removed members would give them pods again.
     async fn is_member_list_current(
         &self,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         if membership.is_from_etcd {
             return Ok(true);
@@ -257,7 +257,7 @@ impl Executor<'_> {
         replicas: u32,
         plan: &Plan,
         live: &LiveObjects,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let set = live.stateful_set.as_ref();
         if set.is_some_and(|set| set.metadata.deletion_timestamp.is_some()) {
@@ -309,7 +309,7 @@ impl Executor<'_> {
         &self,
         set: &StatefulSet,
         replicas: u32,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let live = set.spec.as_ref().and_then(|spec| spec.replicas);
         // Record the last valid spec even while the pod template stays unchanged.
@@ -350,7 +350,7 @@ impl Executor<'_> {
         &self,
         plan: &Plan,
         live: &LiveObjects,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<(), WriteFailed> {
         let identity = &self.desired.identity;
         // Only members get a PVC. A PVC at any other ordinal would be mistaken for the leftover of a removed member.
@@ -400,7 +400,7 @@ impl Executor<'_> {
         &self,
         live: Option<&K>,
         rendered: &Value,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let name = &rendered["metadata"]["name"];
         let mut unowned = membership.unowned.iter();
@@ -422,7 +422,7 @@ impl Executor<'_> {
 
     async fn are_spec_and_members_current(
         &self,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         Ok(self.is_spec_current().await? && self.is_member_list_current(membership).await?)
     }
@@ -431,7 +431,7 @@ impl Executor<'_> {
         &self,
         live: Option<&K>,
         rendered: &Value,
-        membership: &MemberListSource<'_>,
+        membership: &MemberListProvenance<'_>,
     ) -> Result<(), WriteFailed> {
         if self.are_spec_and_members_current(membership).await? {
             self.server_side_apply(live, rendered).await?;

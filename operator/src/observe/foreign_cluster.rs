@@ -12,7 +12,10 @@ const FREE_PORTS_HINT: &str = "If the pods use hostNetwork, choose nodes on whic
 /// `hostNetwork`, another etcd on the node can answer at a pod's address.
 ///
 /// Returns `true` if any report was discarded. The caller must then read the member list again.
-pub(super) fn discard_foreign_reports(identity: &ClusterIdentity, observed: &mut Observed) -> bool {
+pub(super) fn discard_reports_from_unrelated_cluster(
+    identity: &ClusterIdentity,
+    observed: &mut Observed,
+) -> bool {
     let Membership::Known { cluster_id, members } = &observed.membership else { return false };
     let peer_urls = members.iter().flat_map(|member| &member.peer_urls);
     let is_recorded = observed.status.cluster_id == Some(format!("{cluster_id:x}"));
@@ -111,7 +114,8 @@ mod tests {
             ..Observed::default()
         };
         observed.status.cluster_id = recorded.map(str::to_owned);
-        let has_discarded = discard_foreign_reports(&ClusterIdentity::example(), &mut observed);
+        let has_discarded =
+            discard_reports_from_unrelated_cluster(&ClusterIdentity::example(), &mut observed);
         assert_eq!(has_discarded, observed.unresponsive_reason(0).contains("ports 2379 to 2381"));
         has_discarded
     }

@@ -56,7 +56,7 @@ pub async fn observe_etcd_members(
     }
     observed.discard_split_brain_report();
     observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
-    while foreign_cluster::discard_foreign_reports(identity, &mut observed) {
+    while foreign_cluster::discard_reports_from_unrelated_cluster(identity, &mut observed) {
         observed.membership = fetch_membership(&observed, &locked, dial, connections).await;
     }
     foreign_cluster::discard_reports_of_exited_pods(&mut observed);
@@ -77,12 +77,12 @@ pub async fn observe_etcd_members(
     if is_bootstrapped && !observed.membership.is_quorum_confirmed() {
         observe_recoverable_revisions(&mut observed, dial).await;
     }
-    observe_end_of_disabled_log(&mut observed, dial).await;
+    observe_last_revision_of_disabled_archiver(&mut observed, dial).await;
     observed
 }
 
 /// Remembers how far a disabled continuous backup got, because the store can still restore that revision.
-async fn observe_end_of_disabled_log(observed: &mut Observed, dial: &dyn Dial) {
+async fn observe_last_revision_of_disabled_archiver(observed: &mut Observed, dial: &dyn Dial) {
     let Some(backups) = observed.backups.as_ref().filter(|it| it.options.continuous.is_none())
     else {
         return;

@@ -328,7 +328,7 @@ fn plan_known_membership(
         shrinks_volumes: storage::outdated_volumes::can_shrink(desired, observed),
         ..Plan::default()
     };
-    let (step, rule) = rules::next_step(&cluster, now);
+    let (step, rule) = rules::evaluate_rules(&cluster, now);
     plan.rule = rule;
     match step {
         RuleOutcome::Act(action) => return Plan { action: Some(action), ..plan },

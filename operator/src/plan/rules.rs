@@ -136,7 +136,7 @@ fn action_to_rule_outcome(action: Option<Action>) -> RuleOutcome {
 }
 
 /// Returns the first action that any rule proposes, or else the first reason to wait, with the name of that rule.
-pub(super) fn next_step(
+pub(super) fn evaluate_rules(
     cluster: &Cluster<'_>,
     now: Timestamp,
 ) -> (RuleOutcome, Option<&'static str>) {

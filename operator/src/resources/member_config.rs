@@ -29,7 +29,7 @@ const FORCE_NEW_CLUSTER_LINE: &str = "force-new-cluster: true";
 /// every etcd release exits before touching its data, even if the file also has a valid value for this key.
 const BLOCK_STARTUP_CONFIG_LINE: &str = "strict-reconfig-check: stopped by its user";
 /// The prefix of the comment line in which [`with_previous_pod_uid`] records a pod's UID in an etcd config file.
-const POD_UID_COMMENT_PREFIX: &str = "# in place of pod";
+const PREVIOUS_POD_LINE_PREFIX: &str = "# in place of pod";
 
 /// Renders member config files with `initial-cluster-state: new`, with which the members form a new cluster. Used only
 /// to finish a bootstrap that an earlier operator release started.
@@ -128,7 +128,7 @@ pub fn with_previous_pod_uid(
     pod_uid: &str,
 ) -> BTreeMap<String, String> {
     for file in files.values_mut() {
-        *file += &format!("{POD_UID_COMMENT_PREFIX}: {pod_uid}\n");
+        *file += &format!("{PREVIOUS_POD_LINE_PREFIX}: {pod_uid}\n");
     }
     files
 }
@@ -156,7 +156,7 @@ pub fn is_fenced(file: &str) -> bool {
 /// Reads the UID of a member's previous pod from the comment that [`with_previous_pod_uid`] adds to a config file.
 #[must_use]
 pub fn previous_pod_uid(file: &str) -> Option<&str> {
-    setting_value(file, POD_UID_COMMENT_PREFIX)
+    setting_value(file, PREVIOUS_POD_LINE_PREFIX)
 }
 
 /// Returns the file with `initial-cluster-state` changed from `new` to `existing`.
@@ -176,7 +176,7 @@ pub fn with_desired_settings(desired: &Desired, ordinal: u32, file: &str) -> Opt
         .find(|state| file.lines().any(|line| line == *state))?;
     let rendered = ConfigRenderer::new(desired).render(ordinal, id, name, initial_cluster, state);
     Some(match previous_pod_uid(file) {
-        Some(pod) => format!("{rendered}{POD_UID_COMMENT_PREFIX}: {pod}\n"),
+        Some(pod) => format!("{rendered}{PREVIOUS_POD_LINE_PREFIX}: {pod}\n"),
         None => rendered,
     })
 }
@@ -218,7 +218,7 @@ fn merge_live_settings(
     let host = |file: &str| format!("//{}.", file.trim_end_matches(".yaml"));
     let is_member_specific = |line: &str| {
         [FORCE_NEW_CLUSTER_LINE, BLOCK_STARTUP_CONFIG_LINE].contains(&line)
-            || line.starts_with(POD_UID_COMMENT_PREFIX)
+            || line.starts_with(PREVIOUS_POD_LINE_PREFIX)
     };
     let lines = live_file.lines().filter(|line| !is_member_specific(line));
     let lines = lines.map(|line| {

@@ -57,7 +57,7 @@ pub(crate) fn desired_state(
         joins && !cluster.is_bootstrapped() || has_external_members(cluster, &desired);
     let is_secure = over_tls && (!joins || desired.trusts_joined_peers);
     let initial = if is_secure { PeerConnections::Secure } else { PeerConnections::Plain };
-    let adopted = peer_tls_of_adopted_pvcs(inputs.live).filter(|_| over_tls);
+    let adopted = peer_tls_from_pvc_annotations(inputs.live).filter(|_| over_tls);
     // While a join is refused, the user may still correct the Secret, so the mode in the status is not final.
     let is_undecided = joins
         && !cluster.is_bootstrapped()
@@ -97,7 +97,7 @@ fn check_can_run_without_tls(
 
 /// For a cluster that adopts the PVCs of a deleted cluster, returns whether the deleted cluster used TLS between peers.
 /// Reads this from an annotation on the PVCs.
-fn peer_tls_of_adopted_pvcs(live: &LiveObjects) -> Option<PeerConnections> {
+fn peer_tls_from_pvc_annotations(live: &LiveObjects) -> Option<PeerConnections> {
     let mut claims = live.claims.values().chain(live.left.values());
     let data = claims.find_map(|claim| {
         claim.annotations().get(MEMBER_ANNOTATION)?.parse::<MemberAnnotation>().ok()

@@ -101,7 +101,7 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
         it if it < pause_or_hold + RESTART_ALL_MEMBERS_PROBABILITY => (&RESTART_ALL, None),
         _ => return,
     };
-    let chosen = pick_step_with_faults(steps, random, is_random_change_step);
+    let chosen = pick_step_with_faults(steps, random, has_numbered_change_title);
     let Some((step, healed)) = chosen else { return };
     let at = random.random_range(0..=last_wait_before_heal(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
@@ -128,7 +128,7 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
     let spans = [120_000, 10_000, RESTORE_TEST_TIMEOUT_MS].map(Span::from_millis);
     let [Some(every), Some(stored), Some(within)] = spans else { return };
     // Other steps delete the cluster or depend on a specific backup.
-    let fits = |step: &Step| is_random_change_step(step) && expects_running_members(step);
+    let fits = |step: &Step| has_numbered_change_title(step) && expects_running_members(step);
     let Some((step, _)) = pick_step_with_faults(steps, random, fits) else { return };
     let schedule = SCHEDULE_BACKUPS.to_instruction_with_args([SlotValue::Span(every)]);
     let mut before = vec![CREATE_USER_SERVICE.to_instruction(), schedule];
@@ -149,7 +149,7 @@ fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
 }
 
-fn is_random_change_step(step: &Step) -> bool {
+fn has_numbered_change_title(step: &Step) -> bool {
     step.title.strip_prefix("change ").is_some_and(|number| number.parse::<u32>().is_ok())
 }
 

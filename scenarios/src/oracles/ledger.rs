@@ -68,8 +68,8 @@ impl WriteLedger {
         now: Duration,
     ) {
         let stored_write = stored_write.filter(|id| *id < self.writes.len());
-        let kept: BTreeSet<WriteId> = self.ancestry(stored_write).collect();
-        let lost = self.ancestry(self.head).take_while(|id| !kept.contains(id));
+        let kept: BTreeSet<WriteId> = self.write_and_predecessors(stored_write).collect();
+        let lost = self.write_and_predecessors(self.head).take_while(|id| !kept.contains(id));
         let lost: Vec<AcknowledgedWrite> =
             lost.filter_map(|id| self.acknowledged_write(id)).collect();
         if let (Some(&newest), Some(&oldest)) = (lost.first(), lost.last()) {
@@ -97,7 +97,10 @@ impl WriteLedger {
     }
 
     /// Returns a write and the chain of earlier writes that it was based on, newest first.
-    fn ancestry(&self, newest_write: Option<WriteId>) -> impl Iterator<Item = WriteId> {
+    fn write_and_predecessors(
+        &self,
+        newest_write: Option<WriteId>,
+    ) -> impl Iterator<Item = WriteId> {
         std::iter::successors(newest_write, |id| self.writes[*id].parent)
     }
 

@@ -17,12 +17,12 @@ use crate::history::{Operation, Request, Response};
 /// The input of the linearizability search: the operations on one key.
 pub(super) struct SearchProblem<'a> {
     /// The operations that must have taken effect, sorted by call time.
-    pub(super) required: Vec<RequiredOperation<'a>>,
+    pub(super) required: Vec<AppliedOperation<'a>>,
     pub(super) optional: Vec<UnansweredRequestGroup<'a>>,
 }
 
 /// An operation that is known to have taken effect, so every linearization must contain it.
-pub(super) struct RequiredOperation<'a> {
+pub(super) struct AppliedOperation<'a> {
     pub(super) operation: &'a Operation,
     /// The latest time at which the operation can have taken effect.
     pub(super) deadline: Duration,
@@ -44,11 +44,10 @@ pub(super) fn build_search_problem<'a>(operations: &[&'a Operation]) -> SearchPr
     for operation in operations {
         let request = &operation.request;
         if operation.response != Response::Unknown {
-            required.push(RequiredOperation { operation, deadline: operation.ended });
+            required.push(AppliedOperation { operation, deadline: operation.ended });
         } else if let Some(returned) = request.written_value().and_then(|it| uses.returned.get(it))
         {
-            required
-                .push(RequiredOperation { operation, deadline: operation.began.max(*returned) });
+            required.push(AppliedOperation { operation, deadline: operation.began.max(*returned) });
         } else if uses.may_have_affected_a_response(request) {
             optional.entry(request).or_default().push(operation.began);
         }

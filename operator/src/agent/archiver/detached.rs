@@ -46,7 +46,7 @@ impl LogAwaitingBackup {
         let ResumeSource::Detached { from, is_requested } = source else { return Ok(None) };
         let detached = Self { from, since: Instant::now() };
         if !is_requested {
-            return Err(detached.upload_backup_request_marker(writer).await);
+            return Err(detached.fail_and_request_full_backup(writer).await);
         }
         info!(
             from_revision = from,
@@ -71,12 +71,12 @@ impl LogAwaitingBackup {
             return Ok(true);
         }
         if self.since.elapsed() >= BACKUP_REQUEST_INTERVAL {
-            return Err(self.upload_backup_request_marker(writer).await);
+            return Err(self.fail_and_request_full_backup(writer).await);
         }
         Ok(false)
     }
 
-    async fn upload_backup_request_marker(self, writer: &mut LogWriter) -> ArchiverError {
+    async fn fail_and_request_full_backup(self, writer: &mut LogWriter) -> ArchiverError {
         let why = format!("the change log has a gap before revision {}", self.from + 1);
         writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }

@@ -79,7 +79,7 @@ impl BackupContext {
             secure_peers: false,
             volumes: None,
         };
-        let spare = self.args_to_keep_restore_test_backup(cluster, &identity).await?;
+        let spare = self.retention_exemption_args(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::restore_preflight_args(backup, &backups).await;
         let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
@@ -119,7 +119,7 @@ impl BackupContext {
 
     /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
     /// Reads the drill's EtcdCluster from the API server, because the cache may not show a new drill yet.
-    async fn args_to_keep_restore_test_backup(
+    async fn retention_exemption_args(
         &self,
         cluster: &EtcdCluster,
         identity: &ClusterIdentity,

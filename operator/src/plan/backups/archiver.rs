@@ -26,7 +26,7 @@ const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1)
 
 /// How many full backups in a row the log archiver may request before back-off starts. On a busy cluster, the archiver
 /// needs two backups to catch up with the writes.
-const MAX_BACKUPS_BEFORE_BACKOFF: usize = 2;
+const MAX_BACKUP_REQUESTS_BEFORE_BACKOFF: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
@@ -151,7 +151,9 @@ fn is_full_backup_backing_off(
         Some(created) >= backups.since && is_recent && !has_helped
     };
     let in_a_row = latest.for_log.iter().filter(counts).count();
-    let Some(doublings) = in_a_row.checked_sub(MAX_BACKUPS_BEFORE_BACKOFF) else { return false };
+    let Some(doublings) = in_a_row.checked_sub(MAX_BACKUP_REQUESTS_BEFORE_BACKOFF) else {
+        return false;
+    };
     let delay =
         (0..doublings).fold(MIN_BACKOFF_DELAY, |delay, _| (delay * 2).min(MAX_BACKOFF_DELAY));
     let last = latest.for_log.last().copied().max(latest.completed);

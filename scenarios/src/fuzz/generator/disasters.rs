@@ -12,8 +12,8 @@ use chaos::{
 use rand::Rng;
 
 use super::{
-    ScenarioGenerator, expect_condition, expect_within_convergence_timeout, push_heal_all_faults,
-    wait_instruction,
+    ScenarioGenerator, condition_expectation, expect_within_convergence_timeout,
+    push_heal_all_faults, wait_instruction,
 };
 use crate::scenario::{
     Action, Condition, Expectation, Instruction, Step,
@@ -287,7 +287,7 @@ impl ScenarioGenerator {
         instructions.extend(wait_instruction(1_000));
         instructions.extend(self.pick_random_faults(2, Duration::from_secs(15), true, false));
         self.push_convergence_checks(&mut instructions, true);
-        instructions.extend(expect_condition(Condition::Available));
+        instructions.extend(condition_expectation(Condition::Available));
         Step { title: "the database is full".to_owned(), instructions }
     }
 }

@@ -299,7 +299,7 @@ impl ScenarioGenerator {
         let stays = self.random.random_bool(0.4);
         if stays {
             // A repair may be delayed, because etcd rejects new members for a few seconds after a restart.
-            instructions.extend(expect_condition(Condition::Ready));
+            instructions.extend(condition_expectation(Condition::Ready));
         }
         self.runs_version |= count > 0;
         instructions.extend(expect_within_convergence_timeout(|within| Expectation::Members {
@@ -318,7 +318,7 @@ fn expect_within_convergence_timeout(
     Span::from_millis(CONVERGE_TIMEOUT_MS).map(expectation_with_timeout).map(Instruction::Expect)
 }
 
-fn expect_condition(kind: Condition) -> Option<Instruction> {
+fn condition_expectation(kind: Condition) -> Option<Instruction> {
     expect_within_convergence_timeout(|within| Expectation::Condition { kind, holds: true, within })
 }
 

@@ -140,7 +140,7 @@ impl UnscriptedScenarioGenerator {
             Fault => self.swarm.draw_unscripted_fault().is_some_and(|fault| self.push_fault(fault)),
             LoseData => self.push_data_loss_fault(),
             Damage => self.push_corruption_fault(|_| true),
-            Recreate => self.recreate_cluster(),
+            Recreate => self.try_push_cluster_recreation(),
             ChangeReaction => self.push_random_reaction_to_status_advice(),
             RepeatAdvice => {
                 self.push_if_valid(generic::RERUN_LAST_ADVISED_COMMAND.to_instruction())
@@ -258,7 +258,7 @@ impl UnscriptedScenarioGenerator {
     }
 
     /// Deletes the cluster and creates one of the same name: empty, from a backup, or on the retained volumes.
-    fn recreate_cluster(&mut self) -> bool {
+    fn try_push_cluster_recreation(&mut self) -> bool {
         // Clients of a joined cluster still know the address of the external members.
         if self.spec.has_field("bootstrap.join") {
             return false;

@@ -134,7 +134,7 @@ fn validate_manifest_and_record_size(
 ///
 /// Such a command can discard data at any time. Only `unscripted` scenarios tolerate that, so only they may use these
 /// actions.
-const STATUS_ADVICE_ACTION_DEFAULTS: ActionDefinition =
+const UNSCRIPTED_ONLY_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 
 pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -146,7 +146,7 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: true };
         Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
     },
-    ..STATUS_ADVICE_ACTION_DEFAULTS
+    ..UNSCRIPTED_ONLY_DEFAULTS
 };
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -159,7 +159,7 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
         Box::pin(user.configure_command_scheduler(move |reader| reader.set_policy(Some(policy))))
     },
-    ..STATUS_ADVICE_ACTION_DEFAULTS
+    ..UNSCRIPTED_ONLY_DEFAULTS
 };
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
@@ -167,7 +167,7 @@ pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     meaning: "from now on the user ignores the commands that status conditions recommend (the \
          default)",
     act: |user, _, _| Box::pin(user.configure_command_scheduler(|reader| reader.set_policy(None))),
-    ..STATUS_ADVICE_ACTION_DEFAULTS
+    ..UNSCRIPTED_ONLY_DEFAULTS
 };
 
 pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinition {
@@ -177,5 +177,5 @@ pub(crate) static RERUN_LAST_ADVISED_COMMAND: ActionDefinition = ActionDefinitio
     act: |user, _, _| {
         Box::pin(user.configure_command_scheduler(|reader| reader.repeat_last_command()))
     },
-    ..STATUS_ADVICE_ACTION_DEFAULTS
+    ..UNSCRIPTED_ONLY_DEFAULTS
 };

@@ -267,7 +267,7 @@ impl Store {
 
     fn record_change(&mut self, change: HistoryEntry) {
         let now = change.at;
-        self.count_create_or_delete(&change);
+        self.update_churn_counts(&change);
         // Events bypass the watch cache (`DefaultWatchCacheSizes` in kube-apiserver).
         if &*change.resource != EVENTS_RESOURCE {
             let window = self.windows.entry(Arc::clone(&change.resource));
@@ -285,7 +285,7 @@ impl Store {
         self.wake.send_replace(self.revision);
     }
 
-    fn count_create_or_delete(&mut self, change: &HistoryEntry) {
+    fn update_churn_counts(&mut self, change: &HistoryEntry) {
         if change.verb == ChangeType::Modified || &*change.resource == EVENTS_RESOURCE {
             return;
         }
