@@ -111,7 +111,8 @@ impl HistorySummary {
 }
 
 impl History {
-    /// Returns the puts that etcd acknowledged, each with its revision. Keys that several clients write are left out.
+    /// Returns the acknowledged puts to single-writer keys, each with its revision. Puts to keys with several writers
+    /// are recorded separately, in `shared`.
     pub fn acknowledged_puts(&self) -> impl Iterator<Item = (&RecordedPut, i64)> {
         self.puts.iter().filter_map(|put| put.acknowledged.map(|revision| (put, revision)))
     }

@@ -1,4 +1,4 @@
-//! Chooses the requests that one client sends for the keys that several clients share.
+//! Chooses a client's requests for shared keys. A key is shared if several clients write it.
 //!
 //! After a request ends with an unknown outcome, the client sends only reads until etcd answers again. As a result, an
 //! outage of any length adds at most one write with an unknown outcome per client.

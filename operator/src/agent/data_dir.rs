@@ -90,8 +90,9 @@ async fn list_data_dir_files(
     Ok(files)
 }
 
-/// Takes a snapshot from the sidecar etcd, which runs on a copy of `data_dir`. Saves the snapshot in `staging`, and
-/// rewrites it for the restore.
+/// Turns `data_dir` into a snapshot in `staging`. The snapshot comes from a sidecar etcd, which starts on a copy of the
+/// directory to replay its WAL. Then applies `rewrite_options`, such as the revision at which the restored cluster
+/// starts.
 pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
     data_dir: &str,

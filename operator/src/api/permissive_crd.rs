@@ -158,7 +158,8 @@ fn strip_defaults(schema: &mut Value) {
 
 /// Appends a type hint, such as "A number.", to the description of a CRD field.
 ///
-/// If `is_type_removed`, also creates a missing description, because `kubectl explain` would show only `<Object>`.
+/// Set `is_type_removed` if the permissive CRD omits the `type` of this field. A field without a description then gets
+/// the hint as its description, because `kubectl explain` would otherwise show only `<Object>`.
 fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

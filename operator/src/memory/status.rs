@@ -85,8 +85,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records a status that a background task wrote. A reconcile that is already running gets this newer status from
-    /// [`Self::take_concurrent_status`].
+    /// Records a status that a background task wrote. A running reconcile may have read the status before this write,
+    /// so it calls [`Self::take_concurrent_status`] to replace its stale copy.
     pub fn record_concurrent_status(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         self.record_status_write(cluster, status);
         self.with_cluster_memory(cluster, |state| state.status.is_concurrent = true);

@@ -356,8 +356,8 @@ pub struct StatefulSetView {
     pub owned: bool,
     /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
     pub rendering: u32,
-    /// Whether the pod template contains the annotation that requests a pod restart. If so, the operator ignores that
-    /// annotation on pods, because every new pod inherits it.
+    /// Whether the restart annotation is set on the pod template. Every new pod then inherits the annotation, so the
+    /// operator stops treating it as a request to restart the pod.
     pub asks_for_restarts: bool,
     /// Whether the pod template has the `etcd.etcd.io/serving` label, which controls whether the client Service selects
     /// a pod.

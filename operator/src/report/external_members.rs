@@ -23,8 +23,9 @@ pub(super) fn cluster_being_joined<'a>(
     observed.others.host.as_ref().filter(|_| joins)?.found.as_ref().ok()
 }
 
-/// Computes `status.join`, which tracks the joining of an existing etcd cluster. `target` describes that cluster, and
-/// is `None` except in the reconcile that starts the join.
+/// Computes `status.join`, the progress of joining an existing etcd cluster.
+///
+/// `target` is the cluster to join. Only the reconcile that starts the join passes it.
 pub(super) fn join_status(
     desired: &Desired,
     observed: &Observed,

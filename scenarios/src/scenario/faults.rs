@@ -4,8 +4,8 @@ use chaos::faults::Fault;
 
 use super::slot::SlotValue;
 
-/// Returns a copy of `template` with the arguments from a scenario line, such as the target and the duration. Returns
-/// `None` if one of `values` has the wrong type.
+/// Builds a fault of the same kind as `template`. `values` are the arguments parsed from a scenario line, such as the
+/// target and the duration. Returns `None` if an argument has the wrong type.
 pub(super) fn fault_with_arguments(template: Fault, values: &[SlotValue]) -> Option<Fault> {
     let mut fault = template;
     let slots = template.definition().words.split(' ').filter(|word| word.starts_with('<'));

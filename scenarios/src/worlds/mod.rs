@@ -68,7 +68,7 @@ pub enum PreparedWorld {
 /// runs the scenarios, and the parent gets only the child's exit code.
 #[derive(Debug)]
 pub enum WorldSetupOutcome {
-    /// The environment is ready, and the current process should run the scenarios in it.
+    /// The environment is ready. The scenarios should run in this process, not in a sandboxed child process.
     Here(PreparedWorld),
     /// The scenarios already ran in a sandboxed child process, which exited with this code.
     Elsewhere(ExitCode),

@@ -119,8 +119,10 @@ impl Hosts {
         HostBootId { host: id, number: self.0.lock().host(id).boot }
     }
 
-    /// Aborts all tasks registered for the host with [`Self::register_task`]. Also gives the host a new [`HostBootId`].
-    /// Tasks that hold the old ID never run again, but newly spawned tasks do.
+    /// Stops the host's existing tasks. Tasks spawned afterwards run normally.
+    ///
+    /// Aborts the tasks registered with [`Self::register_task`]. Also changes the host's [`HostBootId`], so that any
+    /// other task from the previous boot never runs again.
     pub(super) fn abort_tasks_of_killed_host(&self, id: HostId) {
         let (roots, waiting) = {
             let mut table = self.0.lock();

@@ -99,7 +99,7 @@ struct ContainerState {
 }
 
 impl ContainerState {
-    /// Whether the container is running and is not an idle sidecar.
+    /// Whether the container is running the pod's program. False for sidecars, which run no program in the simulator.
     fn is_running_main_container(&self) -> bool {
         !self.ended && !self.is_sidecar
     }

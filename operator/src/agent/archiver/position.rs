@@ -24,8 +24,8 @@ pub(super) struct ResumePosition {
     pub(super) until: Timestamp,
     /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
     pub(super) writes: RevisionWrites,
-    /// A hash of the writes in revision `last`. Set instead of `writes` if the log is encrypted: the archiver cannot
-    /// decrypt a log file, but can read this hash from the file's name.
+    /// A hash of the last archived revision's writes, used to check that the cluster still matches an encrypted log.
+    /// Replaces `writes`, because the archiver cannot decrypt a log file but can read this hash from the file's name.
     pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,

@@ -1,7 +1,7 @@
 //! Restores a backup onto the first member's volume, by managing the restore pod and its PVC.
 //!
-//! Invariants: a running cluster's volume is not overwritten just because a stale cache shows the cluster as new.
-//! Before creating the restore pod, the operator checks two things with the API server:
+//! Invariants: a stale cache can show a running cluster as new, but this never causes a restore over its data. To rule
+//! that out, the operator checks two things with the API server before it creates the restore pod:
 //! - The EtcdCluster still has the observed cluster ID.
 //! - The PVC, if it exists, still has the observed `resourceVersion`. A conditional patch checks this.
 

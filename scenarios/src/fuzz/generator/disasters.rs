@@ -45,7 +45,7 @@ const POD_TERMINATION_DELAY_MS: u64 = 40_000;
 
 const REPEAT_RESTORE_PROBABILITY: f64 = 0.5;
 
-/// The probability that a member is partitioned, and so lags, during a backup or log archiving.
+/// The probability of partitioning one member during a backup or log archiving. The partition makes the member lag.
 const LAGGING_MEMBER_PROBABILITY: f64 = 0.7;
 
 /// The probability that a scenario recreates its EtcdBackups without their status, as a migration tool would.

@@ -192,7 +192,8 @@ pub(super) fn wait_instead_of_expectation(expectation: &Expectation) -> Option<I
         .map(|span| Instruction::Do(Action::Wait(span)))
 }
 
-/// Whether `scenario_line` starts with an entry of `adapter.cannot`, the list of what the operator does not support.
+/// Whether the operator under test lacks support for `scenario_line`. `adapter.cannot` lists the prefixes of
+/// unsupported lines.
 fn is_unsupported(adapter: &Adapter, scenario_line: &str) -> bool {
     // An adapter may still use the older scenario syntax.
     let older = to_older_syntax(scenario_line);

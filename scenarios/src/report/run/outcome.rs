@@ -16,7 +16,7 @@ pub struct RunOutcome {
     pub verdict: Verdict,
     /// The failure reason, if the run did not pass.
     pub reason: Option<String>,
-    /// The unmet part of the expectation that timed out, if a timeout ended the run.
+    /// Describes what the run was still waiting for when an expectation timed out. `None` if the run ended otherwise.
     pub unmet: Option<String>,
     /// Whether a signal interrupted the run. The verdict is then `Crash`, even if no check failed.
     pub interrupted: bool,

@@ -49,8 +49,8 @@ impl PacketForwardingTask {
 
     /// Delivers the packets that are due, sends outgoing packets, and returns the next wake-up time.
     ///
-    /// If the result is `None`, the caller must yield and then call again. Yielding gives the receiving tasks time to
-    /// write their replies before the ACKs are sent.
+    /// Returns `None` if work remains: the caller must yield, then call again. This lets the receiving tasks write
+    /// their replies first. The next call then sends both the replies and the ACKs.
     fn deliver_and_send_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

@@ -105,7 +105,8 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
     all
 }
 
-/// Whether the operator needs to read this user's roles from etcd.
+/// Whether the operator must read the roles of `user` from etcd. True for root, the shared client user, users in
+/// `desired`, and users that the operator created earlier.
 #[must_use]
 pub fn needs_role_lookup(
     user: &str,
