@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "36"
+    etcd.etcd.io/crd-revision: "37"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdbackups.etcd.etcd.io
@@ -240,8 +240,8 @@ spec:
                 type: string
               clusterID:
                 description: |-
-                  ID of the etcd cluster at the time the backup was requested. If the ID changes before the backup is taken, for
-                  example through a restore, the backup fails.
+                  ID of the etcd cluster when the operator first saw this EtcdBackup. If the ID changes before the backup is
+                  taken, for example through a restore, the backup fails.
                 nullable: true
                 type: string
               compactRevision:
