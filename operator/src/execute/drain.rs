@@ -4,7 +4,7 @@
 //! and for kube-proxy to update its rules. Draining only avoids a delay for clients, so the action goes ahead anyway
 //! after a timeout.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use k8s_openapi::api::{core::v1::Pod, discovery::v1::EndpointSlice};
 use kube::api::ListParams;
@@ -33,12 +33,13 @@ impl Executor<'_> {
         let Some(target) = action.member_to_drain(observed) else { return Ok(Ok(())) };
         let Some(pod) = observed.pods.get(&target) else { return Ok(Ok(())) };
         let draining = |retry_in| Err(DeferReason::Draining { retry_in });
-        let progress = self.memory.drain_progress(self.cluster, &pod.uid);
+        let to_drain = pod_uids(&action.members_to_drain(self.desired, observed), observed);
+        let progress = self.memory.drain_progress(self.cluster, &pod.uid, to_drain);
         let is_overdue = progress.began.elapsed() >= ENDPOINT_UPDATE_TIMEOUT;
         if is_overdue && progress.unlisted_since.is_none() {
             return Ok(Ok(()));
         }
-        match self.update_serving_labels(target, observed).await {
+        match self.update_serving_labels(&progress.pod_uids, observed).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
@@ -49,7 +50,7 @@ impl Executor<'_> {
             Err(failed) => return Err(failed),
         }
         let Some(since) = progress.unlisted_since else {
-            if self.is_ready_in_endpoint_slices(pod).await {
+            if self.is_any_ready_in_endpoint_slices(&progress.pod_uids).await {
                 return Ok(draining(ENDPOINT_POLL_INTERVAL));
             }
             self.memory.set_endpoint_removal_time(self.cluster, Some(Instant::now()));
@@ -61,26 +62,21 @@ impl Executor<'_> {
         }
     }
 
-    /// Takes a member out of the client Service by labelling its pod as not serving. First labels any other unlabelled
-    /// pods as serving. Each call patches at most one pod, so the caller must retry until all labels are right.
+    /// Takes pods out of the client Service by labelling them as not serving. First labels any other unlabelled pods
+    /// as serving. Each call patches at most one pod, so the caller must retry until all labels are right.
     async fn update_serving_labels(
         &self,
-        ordinal_to_drain: u32,
+        uids_to_drain: &BTreeSet<String>,
         observed: &Observed,
     ) -> StepResult {
-        let mut others =
-            observed.pods.iter().filter(|(it, pod)| **it != ordinal_to_drain && !pod.terminating);
+        let stays = |pod: &PodView| !uids_to_drain.contains(&pod.uid);
+        let pods = || observed.pods.iter().filter(|(_, pod)| !pod.terminating);
         // Pods from an earlier release have no serving label. Label them as serving first.
-        let unlabelled = others.find(|(_, pod)| pod.serving_label.is_none());
-        let own = || {
-            observed
-                .pods
-                .get_key_value(&ordinal_to_drain)
-                .filter(|it| it.1.serving_label != Some(false))
-        };
-        let Some((&ordinal, pod)) = unlabelled.or_else(own) else { return Ok(Ok(())) };
+        let unlabelled = pods().find(|(_, pod)| stays(pod) && pod.serving_label.is_none());
+        let undrained = || pods().rfind(|(_, pod)| !stays(pod) && pod.serving_label != Some(false));
+        let Some((&ordinal, pod)) = unlabelled.or_else(undrained) else { return Ok(Ok(())) };
         self.memory.set_endpoint_removal_time(self.cluster, None);
-        let written = self.set_serving_label(ordinal, pod, ordinal != ordinal_to_drain).await?;
+        let written = self.set_serving_label(ordinal, pod, stays(pod)).await?;
         Ok(written.and(Err(DeferReason::Stale("the pod"))))
     }
 
@@ -88,8 +84,10 @@ impl Executor<'_> {
     /// so that they do not block the plan; the next reconcile retries.
     pub(crate) async fn undrain_members(&self, plan: &Plan, observed: &Observed) {
         if plan.action.as_ref().and_then(|it| it.member_to_drain(observed)).is_none() {
-            self.memory.forget_drain(self.cluster);
+            self.memory.forget_unfinished_drain(self.cluster);
         }
+        let keep_drained = plan.members_to_keep_drained(self.desired, observed);
+        self.memory.retain_drain_progress(self.cluster, &pod_uids(&keep_drained, observed));
         for ordinal in plan.members_to_undrain(self.desired, observed) {
             let Some(pod) = observed.pods.get(&ordinal) else { continue };
             if let Err(failed) = self.set_serving_label(ordinal, pod, true).await {
@@ -113,9 +111,9 @@ impl Executor<'_> {
         self.strategic_patch::<Pod>(name, change, "the pod").await
     }
 
-    /// Whether the client Service may still list `pod` as a ready endpoint. Returns `false` if RBAC forbids listing
+    /// Whether the client Service may still list one of these pods as ready. Returns `false` if RBAC forbids listing
     /// EndpointSlices, as an earlier release's role does. The caller then only waits for [`KUBE_PROXY_SYNC_DELAY`].
-    async fn is_ready_in_endpoint_slices(&self, pod: &PodView) -> bool {
+    async fn is_any_ready_in_endpoint_slices(&self, pod_uids: &BTreeSet<String>) -> bool {
         let service = self.desired.identity.client_service_name();
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
         let slices = match self.namespaced_api::<EndpointSlice>().list(&params).await {
@@ -124,8 +122,12 @@ impl Executor<'_> {
         };
         slices.iter().flat_map(|slice| &slice.endpoints).any(|endpoint| {
             let uid = endpoint.target_ref.as_ref().and_then(|it| it.uid.as_ref());
-            uid == Some(&pod.uid)
+            uid.is_some_and(|it| pod_uids.contains(it))
                 && endpoint.conditions.as_ref().is_none_or(|it| it.ready != Some(false))
         })
     }
+}
+
+fn pod_uids(ordinals: &BTreeSet<u32>, observed: &Observed) -> BTreeSet<String> {
+    ordinals.iter().filter_map(|it| observed.pods.get(it)).map(|pod| pod.uid.clone()).collect()
 }

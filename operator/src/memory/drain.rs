@@ -1,4 +1,6 @@
-//! Tracks the removal of a member from the client Service (a drain). If this state is lost, the wait starts over.
+//! Tracks the removal of members from the client Service (a drain). If this state is lost, the wait starts over.
+
+use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
@@ -7,20 +9,26 @@ use crate::api::EtcdCluster;
 
 #[derive(Clone)]
 pub(crate) struct DrainProgress {
-    pod_uid: String,
+    /// The pods that are drained together.
+    pub(crate) pod_uids: BTreeSet<String>,
     pub(crate) began: Instant,
-    /// When the operator first saw that the client Service no longer lists the pod.
+    /// When the operator first saw that the client Service lists none of the pods.
     pub(crate) unlisted_since: Option<Instant>,
 }
 
 impl ReconcileMemory {
-    /// Returns the progress of draining the pod with this UID. The first call for a pod starts the clock.
-    pub(crate) fn drain_progress(&self, cluster: &EtcdCluster, pod_uid: &str) -> DrainProgress {
+    /// Returns the progress of the drain that includes the pod `target_uid`. If there is no such drain, starts one for
+    /// all of `pod_uids`.
+    pub(crate) fn drain_progress(
+        &self,
+        cluster: &EtcdCluster,
+        target_uid: &str,
+        pod_uids: BTreeSet<String>,
+    ) -> DrainProgress {
         self.with_cluster_memory(cluster, |state| {
-            let known = state.drain.take().filter(|it| it.pod_uid == pod_uid);
+            let known = state.drain.take().filter(|it| it.pod_uids.contains(target_uid));
             let progress = known.unwrap_or_else(|| {
-                let (pod_uid, began) = (pod_uid.to_owned(), Instant::now());
-                Box::new(DrainProgress { pod_uid, began, unlisted_since: None })
+                Box::new(DrainProgress { pod_uids, began: Instant::now(), unlisted_since: None })
             });
             (**state.drain.insert(progress)).clone()
         })
@@ -38,7 +46,20 @@ impl ReconcileMemory {
         });
     }
 
-    pub(crate) fn forget_drain(&self, cluster: &EtcdCluster) {
-        self.with_cluster_memory(cluster, |state| state.drain = None);
+    /// Forgets a drain whose pods have not left the client Service yet, so that its timeout starts over when it resumes.
+    pub(crate) fn forget_unfinished_drain(&self, cluster: &EtcdCluster) {
+        self.with_cluster_memory(cluster, |state| {
+            state.drain.take_if(|it| it.unlisted_since.is_none());
+        });
+    }
+
+    /// Forgets the drain progress of all pods except `pod_uids`.
+    pub(crate) fn retain_drain_progress(&self, cluster: &EtcdCluster, pod_uids: &BTreeSet<String>) {
+        self.with_cluster_memory(cluster, |state| {
+            if let Some(drain) = &mut state.drain {
+                drain.pod_uids.retain(|it| pod_uids.contains(it));
+            }
+            state.drain.take_if(|it| it.pod_uids.is_empty());
+        });
     }
 }

@@ -1,9 +1,11 @@
-//! Decides which member must leave the client Service before the plan's action stops or removes it.
+//! Decides which members must leave the client Service before the operator stops or removes them.
 //!
 //! A client that loses its connection reconnects through the Service. If the Service still lists the stopped member,
 //! the connection is refused, and gRPC waits a second before it tries again.
 //!
 //! Invariants: the last pod that serves clients is never drained. Repairs do not wait for a drain.
+
+use std::collections::BTreeSet;
 
 use super::{Action, DataLoss, Plan, RemovalReason, is_rendered_by_newer_operator};
 use crate::{
@@ -31,9 +33,38 @@ impl Action {
             && others.any(|(_, pod)| is_serving_and_not_draining(pod));
         can_drain.then_some(target)
     }
+
+    /// Returns the ordinals of all members that leave the client Service before this action.
+    ///
+    /// A scale-down drains all surplus members together. It then waits for kube-proxy only once, and the clients of
+    /// a removed member do not reconnect to the member that is removed next.
+    #[must_use]
+    pub fn members_to_drain(&self, desired: &Desired, observed: &Observed) -> BTreeSet<u32> {
+        let Some(target) = self.member_to_drain(observed) else { return BTreeSet::new() };
+        let is_scale_down =
+            matches!(self, Self::RemoveMember { why: RemovalReason::ScaleDown, .. });
+        let surplus = drainable_surplus_members(desired, observed);
+        if is_scale_down && surplus.contains(&target) { surplus } else { BTreeSet::from([target]) }
+    }
 }
 
 impl Plan {
+    /// Returns the members that must not be put back into the client Service, if they are drained. Surplus members
+    /// stay out during the steps between two removals, but return as soon as the scale-down has to wait.
+    pub(crate) fn members_to_keep_drained(
+        &self,
+        desired: &Desired,
+        observed: &Observed,
+    ) -> BTreeSet<u32> {
+        match &self.action {
+            Some(Action::MoveLeader { .. } | Action::DeleteClaim { .. }) => {
+                drainable_surplus_members(desired, observed)
+            }
+            Some(action) => action.members_to_drain(desired, observed),
+            None => BTreeSet::new(),
+        }
+    }
+
     /// Returns the members to put back into the client Service, because their restart or removal is no longer planned.
     #[must_use]
     pub fn members_to_undrain(&self, desired: &Desired, observed: &Observed) -> Vec<u32> {
@@ -43,7 +74,7 @@ impl Plan {
         {
             return Vec::new();
         }
-        let target = self.action.as_ref().and_then(|it| it.member_to_drain(observed));
+        let keep_drained = self.members_to_keep_drained(desired, observed);
         let is_member = |ordinal: u32| {
             observed.membership.members().is_none_or(|members| {
                 let mut urls = members.iter().map(|it| &it.peer_urls);
@@ -52,7 +83,10 @@ impl Plan {
         };
         let pods = observed.pods.iter();
         let drained = pods.filter(|(_, pod)| pod.serving_label == Some(false) && !pod.terminating);
-        drained.map(|(it, _)| *it).filter(|it| Some(*it) != target && is_member(*it)).collect()
+        drained
+            .map(|(it, _)| *it)
+            .filter(|it| !keep_drained.contains(it) && is_member(*it))
+            .collect()
     }
 }
 
@@ -65,6 +99,22 @@ pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
     template_has_serving_label(observed)
         && pods().any(|pod| pod.serving_label == Some(false) && pod.is_served)
         && pods().all(|pod| pod.serving_label.is_some() || pod.terminating)
+}
+
+/// Returns the serving members beyond the desired size. Returns none unless every member that stays is healthy and in
+/// the client Service, because clients may otherwise still need the surplus members.
+fn drainable_surplus_members(desired: &Desired, observed: &Observed) -> BTreeSet<u32> {
+    // Pod readiness is not enough: a pod stays ready for most of a minute after its node fails.
+    let can_take_clients = |ordinal| {
+        let report = observed.reports.get(&ordinal).and_then(|it| it.as_ref().ok());
+        report.is_some_and(|it| it.leader.is_some() && !it.learner)
+            && observed.pods.get(&ordinal).is_some_and(is_serving_and_not_draining)
+    };
+    if desired.size == 0 || !(0..desired.size).all(can_take_clients) {
+        return BTreeSet::new();
+    }
+    let surplus = observed.pods.range(desired.size..);
+    surplus.filter(|(_, pod)| is_serving(pod)).map(|(ordinal, _)| *ordinal).collect()
 }
 
 fn template_has_serving_label(observed: &Observed) -> bool {

@@ -79,3 +79,41 @@ fn the_drain_of_a_newer_operator_is_undone_only_if_no_other_pod_serves() {
     observed.pods.values_mut().take(2).for_each(|pod| pod.is_served = false);
     assert_eq!(plan(&desired, &observed, NOW).members_to_undrain(&desired, &observed), [2]);
 }
+
+#[test]
+fn surplus_members_are_drained_together_only_while_all_remaining_members_serve() {
+    let (desired, mut observed) = serving(SCALE_DOWN);
+    let removal = plan(&desired, &observed, NOW).action.expect("an action");
+    assert_eq!(removal.members_to_drain(&desired, &observed), [1, 2].into());
+    observed.pods.get_mut(&0).expect("a pod").is_served = false;
+    assert_eq!(removal.members_to_drain(&desired, &observed), [2].into());
+}
+
+#[test]
+fn a_surplus_member_stays_drained_between_removals_unless_clients_need_it() {
+    let (desired, mut observed) = serving("want 1 on 3.5.21\n demo-0 voter\n demo-1 leader");
+    observed.pods.get_mut(&1).expect("a pod").serving_label = Some(false);
+    let transfer = plan(&desired, &observed, NOW);
+    assert!(print(&transfer).contains("move leadership"), "{}", print(&transfer));
+    assert_eq!(transfer.members_to_undrain(&desired, &observed), [0_u32; 0]);
+    observed.pods.get_mut(&0).expect("a pod").is_served = false;
+    assert_eq!(transfer.members_to_undrain(&desired, &observed), [1]);
+}
+
+#[test]
+fn a_ready_pod_whose_member_does_not_respond_cannot_take_all_clients() {
+    let (desired, mut observed) = serving(SCALE_DOWN);
+    let removal = plan(&desired, &observed, NOW).action.expect("an action");
+    observed.reports.remove(&0);
+    assert_eq!(removal.members_to_drain(&desired, &observed), [2].into());
+}
+
+#[test]
+fn surplus_members_return_when_the_scale_down_has_to_wait() {
+    let (desired, mut observed) = serving(SCALE_DOWN);
+    observed.pods.values_mut().skip(1).for_each(|pod| pod.serving_label = Some(false));
+    let mut planned = plan(&desired, &observed, NOW);
+    assert_eq!(planned.members_to_undrain(&desired, &observed), [0_u32; 0]);
+    planned.action = None;
+    assert_eq!(planned.members_to_undrain(&desired, &observed), [1, 2]);
+}
