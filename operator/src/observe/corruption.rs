@@ -100,7 +100,7 @@ pub(super) async fn check_corruption(
 
 /// Whether the majority may only be copies of one corrupt member. Separate faults do not give equal hashes, so if
 /// minority members agree, corruption has spread on one side. That may be the majority if one of its members is newer.
-/// A voter without a hash might agree with the minority.
+/// A voter without a comparable hash might agree with the minority.
 fn may_majority_be_corrupt(
     minority: &BTreeSet<u64>,
     voter_count: usize,
@@ -111,7 +111,9 @@ fn may_majority_be_corrupt(
         found.iter().partition(|(id, _)| minority.contains(id));
     few.iter().any(|(id, hash)| {
         let is_confirmed = few.iter().any(|(other, its)| other != id && its == hash);
-        (is_confirmed || found.len() < voter_count)
+        let comparable =
+            found.iter().filter(|(_, it)| it.compact_revision == hash.compact_revision);
+        (is_confirmed || comparable.count() < voter_count)
             && many.iter().any(|(other, _)| joined_after(*other, *id))
     })
 }
@@ -169,6 +171,14 @@ mod tests {
         assert!(!is_in_doubt([7, 7, 9, 9, 9], false));
         assert!(is_in_doubt([7, 0, 9, 9, 9], true), "member 2 has no hash");
         assert!(!is_in_doubt([7, 8, 9, 9, 9], true));
+    }
+
+    #[test]
+    fn a_hash_at_another_compact_revision_does_not_confirm_a_newer_majority() {
+        let hashes = [(7, 5), (8, 4), (9, 5), (9, 5), (9, 5)]
+            .map(|(hash, compact_revision)| KeyspaceHash { revision: 9, compact_revision, hash });
+        let found: Vec<_> = (1..).zip(hashes).collect();
+        assert!(may_majority_be_corrupt(&[1].into(), 5, &found, |_, _| true));
     }
 
     #[test]
