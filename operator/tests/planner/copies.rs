@@ -571,3 +571,22 @@ fn scale_down_waits_to_see_which_of_two_silent_members_is_dead() {
     assert!(matches!(action(dead, dead), Some(Action::RemoveMember { ordinal: 4, .. })));
     assert!(matches!(action("", down), Some(Action::RemoveMember { ordinal: 4, .. })));
 }
+
+#[test]
+fn a_rebuilt_status_does_not_make_a_silent_member_count_as_dead() {
+    let (desired, mut observed) = read(
+        "want 4 on 3.5.21 bootstrapped
+         demo-0 voter down silent 1s\n demo-1 leader\n demo-2 voter\n demo-3 voter\n demo-4 voter",
+    );
+    let minute = jiff::SignedDuration::from_mins(1);
+    observed.pods.get_mut(&0).expect("a pod").created = Some(NOW - minute * 60);
+    let member = &mut observed.status.members[0];
+    (member.last_seen, member.version) = (None, None);
+    let condition = serde_json::json!({
+        "type": "Available", "status": "True", "reason": "", "message": "", "lastTransitionTime": NOW,
+    });
+    observed.status.conditions = vec![serde_json::from_value(condition).expect("a condition")];
+    assert_eq!(plan(&desired, &observed, NOW).action, None);
+    let later = plan(&desired, &observed, NOW + minute).action;
+    assert!(matches!(later, Some(Action::RemoveMember { ordinal: 0, .. })), "{later:?}");
+}

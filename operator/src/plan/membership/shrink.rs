@@ -111,16 +111,21 @@ fn choose_member_to_remove<'a>(
 }
 
 /// Whether an unreachable member has been down for [`DEAD_MEMBER_TIMEOUT`]. For a member that has never responded, the
-/// time counts from the creation of its pod; a surplus one without a pod is dead at once.
+/// time counts from the creation of its pod; a surplus one without a pod is dead at once. A lost status also makes a
+/// member look as if it never responded, so the time counts from the status's oldest condition if that is later.
 fn is_dead(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member), now: Timestamp) -> bool {
     let Some(status) = cluster.observed.member_status_by_id(member.id) else { return false };
     let since = match (&status.last_seen, &status.version, cluster.observed.pods.get(&ordinal)) {
         (Some(last_seen), ..) => Some(last_seen.0),
         (None, Some(_), _) => None,
-        (None, None, Some(pod)) => pod.created,
+        (None, None, Some(pod)) => pod.created.max(oldest_condition_time(cluster)),
         (None, None, None) => return ordinal >= cluster.desired.size,
     };
     since.is_some_and(|since| now.duration_since(since) >= DEAD_MEMBER_TIMEOUT)
+}
+
+fn oldest_condition_time(cluster: &Cluster<'_>) -> Option<Timestamp> {
+    cluster.observed.status.conditions.iter().map(|it| it.last_transition_time.0).min()
 }
 
 fn would_lose_fault_tolerance(cluster: &Cluster<'_>) -> bool {
