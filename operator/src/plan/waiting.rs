@@ -232,10 +232,10 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the external members probably lost their volumes and bootstrapped again. They have \
-                     less data than this EtcdCluster's members and no longer list them as peers. The \
-                     operator makes no changes. Stop the external members, or point clients at this \
-                     EtcdCluster"
+                    "the external members probably lost their volumes and bootstrapped again as a \
+                     second cluster. They have less data than this EtcdCluster's members and no longer \
+                     list them as peers. The operator makes no changes. Stop the external members, or \
+                     point clients at this EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
@@ -323,7 +323,7 @@ impl Waiting {
                             .to_owned(),
                     },
                     format_if_present(unread, |word| format!(
-                        ". That annotation's current value {word:?} is not a valid timestamp"
+                        ". The existing annotation is ignored, because {word:?} is not a valid timestamp"
                     ))
                 ),
             ),

@@ -172,7 +172,7 @@ impl LogArchiver<'_> {
             Err(ConnectionOrFatalError::Connection(ConnectionError::Silent(_)))
                 if self.needs_fragments =>
             {
-                Some("the next transaction is too large for etcd to send in time".to_owned())
+                Some("etcd timed out while sending a very large transaction".to_owned())
             }
             _ => None,
         };

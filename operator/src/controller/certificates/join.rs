@@ -164,7 +164,7 @@ impl<'a> JoinSettings<'a> {
                 "any certificate signed by {names} is accepted as a client certificate. That CA \
                  comes from the etcd cluster in spec.bootstrap.join. Once clients have new \
                  certificates, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
-                 that CA, set the field to true"
+                 that CA and silence this note, set the field to true"
             )
         })
     }

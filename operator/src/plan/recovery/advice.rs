@@ -177,7 +177,7 @@ fn responding_external_voter_advice(observed: &Observed, loss: &QuorumLoss) -> O
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
-             newest data. To begin the recovery, {stop}"
+             newest data. To avoid a split brain, first {stop}"
         ));
     }
     // The external member chooses this URL, and the user pastes the command into a shell.

@@ -150,7 +150,7 @@ impl fmt::Display for QuorumLoss {
             parts.push(format!("{member} has its data ({term}, index {index})"));
         }
         if self.external > 0 {
-            parts.push(format!("Number of external voters that answer: {}", self.external));
+            parts.push(format!("External voting members still running: {}", self.external));
         }
         f.write_str(&parts.join(". "))
     }
