@@ -8,6 +8,7 @@ use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
+use jiff::Timestamp;
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service},
@@ -160,9 +161,14 @@ impl ObjectCaches {
 
     /// Returns the state of the restore pod. The state is `Failed` if an edit of `spec.tls` has changed the peer URL
     /// since the pod was created: the restored data would contain the old URL, and no member could use it.
-    pub(crate) fn restore_pod_view(&self, identity: &ClusterIdentity) -> Option<AgentPod> {
+    pub(crate) fn restore_pod_view(
+        &self,
+        identity: &ClusterIdentity,
+        now: Timestamp,
+    ) -> Option<AgentPod> {
         let pod = get_cached_arc(&self.pods, &restore_pod_name(identity), &identity.namespace)?;
         let mut view = views::is_owned_by_cluster(&*pod, identity).then(|| agent_pod_view(&pod))?;
+        view.detect_stalled_start(&pod, now);
         let url = pod.annotations().get(PEER_URL_ANNOTATION);
         if url.is_some_and(|url| *url != identity.peer_url(0)) {
             let message =

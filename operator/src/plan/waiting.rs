@@ -479,8 +479,9 @@ impl Waiting {
                 "BackupBeforeRemoval",
                 Step,
                 message!(
-                    "the external members will be removed once a backup{} is complete{}. If the \
-                     backup keeps failing and you cannot fix the cause, you can skip the backup: {}",
+                    "the external members will be removed once a backup{} is complete{}. To retry a \
+                     failed backup, delete its EtcdBackup. If you cannot fix the cause, you can skip \
+                     the backup: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     format_if_present(trouble, |trouble| format!(
                         ". The backup reports \"{trouble}\""

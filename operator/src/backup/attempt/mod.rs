@@ -180,7 +180,8 @@ pub fn blocked_backup_step(
         return failed_backup_step(seen, status);
     }
     let delay = if is_pod_rejected { INITIAL_RETRY_DELAY } else { QUEUED_BACKUP_POLL_INTERVAL };
-    BackupStep::status_only(status, Some(delay))
+    // The failed attempt's pod may still be pending. It would then block the very backup that this one waits for.
+    BackupStep { again: Some(delay), ..BackupStep::final_step(seen, status) }
 }
 
 fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> BackupStep {

@@ -5,6 +5,7 @@
 //! in the status. If the operator crashes between these two steps, it finds the pod again by name.
 
 mod arguments;
+mod outdated_pod;
 mod pods;
 mod priority;
 mod recovery_guard;

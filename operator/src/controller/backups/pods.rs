@@ -4,7 +4,10 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use tracing::info;
 
-use super::{BackupContext, BackupError, arguments, cluster_key, recovery_guard, wrap_kube_error};
+use super::{
+    BackupContext, BackupError, arguments, cluster_key, outdated_pod, recovery_guard,
+    wrap_kube_error,
+};
 use crate::{
     api::{EtcdBackup, EtcdCluster},
     backup::BackupAttempt,
@@ -49,8 +52,14 @@ impl BackupContext {
         let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
             let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
             is_owned_by(&*pod, uid).then_some(pod)
-        });
-        own.map(|pod| recovery_guard::backup_pod_state(&pod, cluster))
+        })?;
+        let mut view = recovery_guard::backup_pod_state(&own, cluster);
+        view.detect_stalled_start(&own, self.backend.clock.now());
+        if let Some(cluster) = cluster {
+            let hash = outdated_pod::settings_hash(backup, cluster, self.image.as_deref());
+            outdated_pod::fail_if_stuck_and_outdated(&mut view, &own, &hash);
+        }
+        Some(view)
     }
 
     /// Returns the pods of all attempts before the last. Their results are already in the status.
@@ -99,6 +108,8 @@ impl BackupContext {
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
         recovery_guard::annotate_recovery_count(&mut pod, cluster);
+        let hash = outdated_pod::settings_hash(backup, cluster, self.image.as_deref());
+        outdated_pod::annotate_settings_hash(&mut pod, &hash);
         if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
             let options = cluster.spec.backup.as_ref();
             mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));

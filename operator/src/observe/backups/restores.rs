@@ -272,7 +272,10 @@ impl RestoreResolver<'_> {
     ) -> (Option<RestoreView>, Option<RestoreRequest>) {
         let Some(id) = &observed.status.cluster_id else {
             let source = self.resolve_bootstrap_source().await;
-            return (source.map(|it| self.build_restore_view(it, PreRestoreBackup::Done)), None);
+            return (
+                source.map(|it| self.build_restore_view(it, PreRestoreBackup::Done, now)),
+                None,
+            );
         };
         let value = self.cluster.annotations().get(RESTORE_ANNOTATION);
         let parsed = value.and_then(|it| parse_restore_annotation(it, id));
@@ -289,11 +292,11 @@ impl RestoreResolver<'_> {
         let view = match self.resolve_in_place_restore(id, parsed, observed, (since, now)).await {
             Ok((source, first, reason)) => {
                 request.backup_reason = reason;
-                self.build_restore_view(Ok(source), first)
+                self.build_restore_view(Ok(source), first, now)
             }
             Err(error) => {
                 request.is_source_unknown = matches!(error, RestoreSourceError::Transient(_));
-                self.build_restore_view(Err(error), PreRestoreBackup::Done)
+                self.build_restore_view(Err(error), PreRestoreBackup::Done, now)
             }
         };
         (Some(view), Some(request))
@@ -303,6 +306,7 @@ impl RestoreResolver<'_> {
         &self,
         source: Result<RestoreSource, RestoreSourceError>,
         pre_restore_backup: PreRestoreBackup,
+        now: Timestamp,
     ) -> RestoreView {
         let is_too_old = self.version_after_restore() < MIN_ETCD_VERSION_FOR_RESTORE;
         let source = match source {
@@ -314,7 +318,7 @@ impl RestoreResolver<'_> {
             )),
             source => source.map_err(RestoreSourceError::into_message),
         };
-        let pod = self.stores.restore_pod_view(&self.desired.identity);
+        let pod = self.stores.restore_pod_view(&self.desired.identity, now);
         RestoreView { source, pod, first: pre_restore_backup }
     }
 

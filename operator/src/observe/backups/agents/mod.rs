@@ -6,7 +6,7 @@
 
 mod reader;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod, PodStatus};
 use kube::ResourceExt;
 
@@ -36,6 +36,31 @@ pub struct AgentPod {
     pub gone_by: Option<Timestamp>,
     pub node: Option<String>,
     pub state: AgentState,
+}
+
+/// How long a pod may take to start its first container before it counts as stuck.
+const FIRST_CONTAINER_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+impl AgentPod {
+    /// Marks the pod as stuck if no container has started in time. This covers causes that the pod's status does not
+    /// show: the kubelet reports a volume that it cannot attach or mount only in events.
+    pub(crate) fn detect_stalled_start(&mut self, pod: &Pod, now: Timestamp) {
+        let mut states =
+            pod.status.iter().flat_map(container_statuses).filter_map(|it| it.state.as_ref());
+        let has_started = states.any(|it| it.running.is_some() || it.terminated.is_some());
+        let is_late =
+            self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_TIMEOUT);
+        if let AgentState::Running { trouble: trouble @ None } = &mut self.state
+            && is_late
+            && !has_started
+        {
+            *trouble = Some(format!(
+                "no container of pod {} has started. Check the pod's events for a volume or Secret \
+                 that cannot be mounted",
+                self.name
+            ));
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -191,6 +216,23 @@ mod tests {
     fn state_from_json(status: Value) -> AgentState {
         let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": []}, "status": status});
         agent_pod_view(&serde_json::from_value(pod).expect("a pod")).state
+    }
+
+    #[test]
+    fn a_pod_counts_as_stuck_only_if_no_container_has_started_in_time() {
+        let is_stuck = |state: Value, age| {
+            let created = Timestamp::UNIX_EPOCH;
+            let status = json!({"initContainerStatuses": [container(AGENT_CONTAINER, state)]});
+            let pod = json!({"metadata": {"creationTimestamp": created}, "status": status});
+            let pod = serde_json::from_value(pod).expect("a pod");
+            let mut view = agent_pod_view(&pod);
+            view.detect_stalled_start(&pod, created + age);
+            matches!(view.state, AgentState::Running { trouble: Some(_) })
+        };
+        let waiting = json!({"waiting": {"reason": "PodInitializing"}});
+        assert!(is_stuck(waiting.clone(), FIRST_CONTAINER_TIMEOUT));
+        assert!(!is_stuck(waiting, FIRST_CONTAINER_TIMEOUT / 2));
+        assert!(!is_stuck(json!({"running": {}}), FIRST_CONTAINER_TIMEOUT));
     }
 
     fn container(name: &str, state: Value) -> Value {
