@@ -2,10 +2,17 @@
 //!
 //! Invariants: an invalid spec never causes a backup to go to an unintended store, or to be stored unencrypted.
 
+use kube::ResourceExt;
+
 use super::ObservedBackup;
 use crate::{
     agent::protocol::NO_AGENT_IMAGE_MESSAGE,
-    api::{BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store},
+    api::{
+        BackupWaitReason, EtcdBackup, EtcdCluster, MemberRole, MemberStatus, Store,
+        restore_target::RESTORE_TARGET_PREFIX,
+    },
+    backup::copied_backup::is_copy_from_earlier_cluster,
+    observe::BEFORE_RESTORE_ANNOTATION,
 };
 
 /// Returns the name of the source member and the store, or the reason why the backup must wait.
@@ -42,7 +49,7 @@ fn resolve_cluster_and_store<'a>(
              listed in the EtcdCluster's Ready condition"
         ));
     }
-    let store = resolve_store(seen.backup, cluster)?;
+    let store = resolve_store(seen, cluster)?;
     if !seen.has_image {
         return Err(NO_AGENT_IMAGE_MESSAGE.to_owned());
     }
@@ -50,13 +57,33 @@ fn resolve_cluster_and_store<'a>(
 }
 
 fn resolve_store<'a>(
-    backup: &'a EtcdBackup,
+    seen: &ObservedBackup<'a>,
     cluster: &'a EtcdCluster,
 ) -> Result<&'a Store, String> {
-    if let Some(own) = &backup.spec.store {
-        return Ok(own);
+    match &seen.backup.spec.store {
+        Some(own) => Ok(current_restore_store(seen, cluster, own).unwrap_or(own)),
+        None => cluster_store(cluster),
     }
-    let name = &backup.spec.cluster_ref.name;
+}
+
+/// For a pre-restore backup, returns the cluster's store if the restore will read from it. The operator copied
+/// `recorded` into the EtcdBackup when the restore was requested, and the user may have corrected the spec since.
+fn current_restore_store<'a>(
+    seen: &ObservedBackup<'_>,
+    cluster: &'a EtcdCluster,
+    recorded: &Store,
+) -> Option<&'a Store> {
+    let (_, target) = seen.backup.annotations().get(BEFORE_RESTORE_ANNOTATION)?.split_once('/')?;
+    if is_copy_from_earlier_cluster(seen.backup, cluster, seen.cluster_id) {
+        return None;
+    }
+    // A named backup stays where it was stored, so only the credentials may change.
+    let is_point_in_time = target.starts_with(RESTORE_TARGET_PREFIX);
+    cluster_store(cluster).ok().filter(|it| is_point_in_time || it.is_same_location(recorded))
+}
+
+fn cluster_store(cluster: &EtcdCluster) -> Result<&Store, String> {
+    let name = cluster.name_any();
     let mut refused = cluster.spec.refused.iter();
     if let Some(why) = refused.find(|it| it.affects_backups()).map(|it| &it.message) {
         // Invalid fields were dropped, so the remaining ones may point to another location.

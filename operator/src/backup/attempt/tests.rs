@@ -169,6 +169,24 @@ fn a_copy_from_another_cluster_is_only_looked_up() {
 }
 
 #[test]
+fn a_pre_restore_backup_uses_the_store_that_the_restore_will_read() {
+    let volume = |name: &str| -> Option<Store> {
+        Some(serde_json::from_value(json!({"volume": {"claimName": name}})).expect("a store"))
+    };
+    let store_for = |restore: &str| {
+        let mut backup = backup(json!({}));
+        backup.spec.store = volume("old");
+        backup.annotations_mut().insert(BEFORE_RESTORE_ANNOTATION.to_owned(), restore.to_owned());
+        let id = "c1".to_owned();
+        let step = with_observed_backup(&backup, None, &id, |seen| next_backup_step(seen, at(1)));
+        step.start.map(|it| it.store)
+    };
+    assert_eq!(store_for("c1/@latest"), volume("backups"));
+    assert_eq!(store_for("c1/nightly"), volume("old"), "a named backup has not moved");
+    assert_eq!(store_for("c0/@latest"), volume("old"), "a copy refers to an existing backup");
+}
+
+#[test]
 fn a_backup_fails_if_the_cluster_id_changes() {
     let pending = backup(json!({"phase": "Pending", "clusterID": "c1"}));
     let other = "c2".to_owned();
