@@ -87,7 +87,7 @@ fn recovery_count_and_log_retention_args(cluster: &EtcdCluster) -> Vec<String> {
     let continuous = cluster.spec.backup.as_ref().and_then(|it| it.continuous.as_ref());
     let mut args = vec![
         "--recoveries".to_owned(),
-        super::recovery_guard::quorum_recovery_count(cluster).to_string(),
+        super::outdated_pod::quorum_recovery_count(cluster).to_string(),
     ];
     if let Some(hours) = continuous.and_then(|it| it.retention_hours()) {
         args.extend(["--log-hours".to_owned(), hours.to_string()]);

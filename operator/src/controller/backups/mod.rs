@@ -8,7 +8,6 @@ mod arguments;
 mod outdated_pod;
 mod pods;
 mod priority;
-mod recovery_guard;
 
 use std::{
     collections::BTreeMap,

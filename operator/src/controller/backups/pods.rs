@@ -5,7 +5,7 @@ use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use tracing::info;
 
 use super::{
-    BackupContext, BackupError, arguments, cluster_key, outdated_pod, recovery_guard,
+    BackupContext, BackupError, arguments, cluster_key, outdated_pod::BackupPodSettings,
     wrap_kube_error,
 };
 use crate::{
@@ -53,11 +53,11 @@ impl BackupContext {
             let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
             is_owned_by(&*pod, uid).then_some(pod)
         })?;
-        let mut view = recovery_guard::backup_pod_state(&own, cluster);
+        let mut view = agent_pod_view(&own);
         view.detect_stalled_start(&own, self.backend.clock.now());
         if let Some(cluster) = cluster {
-            let hash = outdated_pod::settings_hash(backup, cluster, self.image.as_deref());
-            outdated_pod::fail_if_stuck_and_outdated(&mut view, &own, &hash);
+            BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
+                .fail_if_outdated(&mut view, &own);
         }
         Some(view)
     }
@@ -107,9 +107,8 @@ impl BackupContext {
                 .concat(),
         };
         let mut pod = backup_pod(backup, attempt.number, &source);
-        recovery_guard::annotate_recovery_count(&mut pod, cluster);
-        let hash = outdated_pod::settings_hash(backup, cluster, self.image.as_deref());
-        outdated_pod::annotate_settings_hash(&mut pod, &hash);
+        BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
+            .annotate(&mut pod);
         if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
             let options = cluster.spec.backup.as_ref();
             mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
