@@ -61,17 +61,15 @@ pub use backups::{
         BEFORE_REMOVAL_ANNOTATION, BEFORE_UPGRADE_ANNOTATION, LatestBackup, LatestBackupTracker,
         PreUpgradeBackup,
     },
-    restores::{
-        BEFORE_RESTORE_ANNOTATION, PreRestoreBackup, RestoreRequest, RestoreResolver, RestoreView,
-    },
+    pre_restore_backup::{BEFORE_RESTORE_ANNOTATION, PreRestoreBackup},
+    restores::{RestoreRequest, RestoreResolver, RestoreView},
 };
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
     latest_backup::cluster_of_backup_pod,
-    restores::{
-        OUTAGE_TIME_PREFIX, before_restore_annotation_value, first_member_data_dir,
-        has_member_0_been_restored,
-    },
+    pre_restore_backup::before_restore_annotation_value,
+    restore_annotation::OUTAGE_TIME_PREFIX,
+    restores::{first_member_data_dir, has_member_0_been_restored},
 };
 pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{ResourceExt, runtime::watcher::Event};
 
-use super::{agents::is_agent_running, restores::BEFORE_RESTORE_ANNOTATION};
+use super::{agents::is_agent_running, pre_restore_backup::BEFORE_RESTORE_ANNOTATION};
 use crate::{
     api::EtcdBackup,
     cluster::identity::ClusterIdentity,

@@ -7,6 +7,8 @@ pub(super) mod archiver;
 pub(super) mod drills;
 mod freshness;
 pub(super) mod latest_backup;
+pub(super) mod pre_restore_backup;
+pub(super) mod restore_annotation;
 pub(super) mod restores;
 mod skip_backup;
 

@@ -4,11 +4,12 @@
 //! Invariants: the annotation names an etcd cluster ID, so it applies only to the intended cluster. A restore changes
 //! the cluster's ID, so the annotation takes effect only once.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use kube::{Api, Client, ResourceExt, api::ListParams};
 
 use super::{
-    freshness::{BackupTimes, is_backup_fresh},
+    pre_restore_backup::{PreRestoreBackup, pre_restore_backup_state},
+    restore_annotation::{ParsedRestoreAnnotation, parse_restore_annotation},
     skip_backup::may_skip_pre_restore_backup,
 };
 use crate::{
@@ -33,31 +34,6 @@ use crate::{
     observe::{AgentPod, ObjectCaches, Observed, parse_member_id},
     resources::member_config,
 };
-
-/// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
-pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
-
-/// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
-const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
-
-/// A failed pre-restore backup counts as an attempt for a restore request if it was created at most this long before
-/// the request. An older one belongs to an earlier request, so a new backup starts immediately.
-const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
-
-/// Suffix of the `restore` annotation that skips the backup of the current data.
-const SKIP_BACKUP_SUFFIX: &str = "anyway";
-
-/// Prefix of the optional timestamp in the `restore` annotation. The timestamp is the start of a cluster outage. If it
-/// is given, the restore may run only during that outage.
-pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
-
-/// Returns `CLUSTER_ID/BACKUP`, the annotation value that links a pre-restore backup to its restore.
-///
-/// Every restore changes the etcd cluster ID, so a later restore cannot mistake this backup for its own.
-pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
-    let replaces = source.replaces.as_deref().unwrap_or_default();
-    format!("{replaces}/{}", source.backup)
-}
 
 /// Whether an in-place restore has already configured member 0 to start from the restored data.
 pub(crate) fn has_member_0_been_restored(identity: &ClusterIdentity, observed: &Observed) -> bool {
@@ -150,59 +126,6 @@ impl RestoreSourceError {
 impl From<String> for RestoreSourceError {
     fn from(message: String) -> Self {
         Self::Permanent(message)
-    }
-}
-
-/// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum PreRestoreBackup {
-    /// The backup is complete, not needed, or skipped at the user's request.
-    #[default]
-    Done,
-    /// The operator must create the pre-restore backup, as an EtcdBackup with this name.
-    Make(String),
-    /// The restore is waiting for the EtcdBackup `name`. `message` is that backup's status message, and `failed` is
-    /// true if its phase is `Failed`.
-    Awaited { name: String, message: Option<String>, failed: bool },
-}
-
-#[derive(Debug, PartialEq, Eq)]
-struct ParsedRestoreAnnotation<'a> {
-    backup: &'a str,
-    anyway: bool,
-    /// Start time of the cluster outage that this request is limited to, if any. The restore commands that the operator
-    /// suggests include this time, so that they cannot replace the data after the cluster has recovered.
-    outage: Option<Timestamp>,
-}
-
-/// Parses `value`, the `restore` annotation. Returns `None` if it names an etcd cluster ID other than `cluster_id`. This
-/// is also the case once the requested restore has completed, because a restore changes the cluster ID.
-fn parse_restore_annotation<'a>(
-    value: &'a str,
-    cluster_id: &str,
-) -> Option<Result<ParsedRestoreAnnotation<'a>, String>> {
-    let parts: Vec<&str> = value.trim().split('/').map(str::trim).collect();
-    let is_id = |text: &str| text.len() >= 8 && parse_member_id(text).is_some();
-    let time = |text: &str| text.strip_prefix(OUTAGE_TIME_PREFIX)?.parse::<Timestamp>().ok();
-    match parts.as_slice() {
-        [id, ..] if parts.len() > 1 && is_id(id) && *id != cluster_id => None,
-        [id, backup] if *id == cluster_id && !backup.is_empty() => {
-            Some(Ok(ParsedRestoreAnnotation { backup, anyway: false, outage: None }))
-        }
-        [id, backup, SKIP_BACKUP_SUFFIX] if *id == cluster_id && !backup.is_empty() => {
-            Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: None }))
-        }
-        [id, backup, SKIP_BACKUP_SUFFIX, outage]
-            if *id == cluster_id && !backup.is_empty() && time(outage).is_some() =>
-        {
-            Some(Ok(ParsedRestoreAnnotation { backup, anyway: true, outage: time(outage) }))
-        }
-        _ => Some(Err(format!(
-            "the annotation {RESTORE_ANNOTATION} has the invalid value {value:?}. To restore an \
-             EtcdBackup in place, write {cluster_id}/NAME (the etcd cluster ID, then the backup's \
-             name). For point-in-time recovery, replace NAME with a revision or a time, such as \
-             @812344, @2026-12-20T10:03:00Z or @latest"
-        ))),
     }
 }
 
@@ -393,7 +316,10 @@ impl RestoreResolver<'_> {
             return Ok((source, PreRestoreBackup::Done, None));
         }
         let source = with_decryption_keys(source, self.decryption_secret(), "spec.backup")?;
-        let first = self.pre_restore_backup_state(&source, observed, (requested_at, now)).await;
+        let first = self.list_managed_backups().await.map(|backups| {
+            let name = &self.desired.identity.name;
+            pre_restore_backup_state(&backups, name, &source, observed, (requested_at, now))
+        });
         let is_saved = matches!(first, Ok((PreRestoreBackup::Done, _)));
         let reason = first.as_ref().ok().and_then(|(_, reason)| *reason);
         if parsed.anyway && may_skip_pre_restore_backup(is_saved, reason, &source, observed) {
@@ -443,48 +369,6 @@ impl RestoreResolver<'_> {
         let known = self.backup_api().list(&ListParams::default().labels(&label)).await;
         let known = known.map_err(|it| RestoreSourceError::from_api_error("list EtcdBackups", &it));
         Ok(known?.items)
-    }
-
-    async fn pre_restore_backup_state(
-        &self,
-        source: &RestoreSource,
-        observed: &Observed,
-        (requested_at, now): (Timestamp, Timestamp),
-    ) -> Result<(PreRestoreBackup, Option<BackupWaitReason>), RestoreSourceError> {
-        let (identity, before) = (&self.desired.identity, before_restore_annotation_value(source));
-        let known = self.list_managed_backups().await?;
-        let is_for_this = |it: &&EtcdBackup| {
-            it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
-        };
-        let mut known: Vec<&EtcdBackup> = known.iter().filter(is_for_this).collect();
-        known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
-        let stamp = now.strftime("%Y%m%d%H%M%S");
-        let missing = PreRestoreBackup::Make(format!("{}-{stamp}", identity.name));
-        let Some(latest) = known.last() else { return Ok((missing, None)) };
-        let status = latest.status.clone().unwrap_or_default();
-        let created = latest.creation_timestamp().map(|it| it.0);
-        let made: Vec<BackupTimes> =
-            known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
-        let is_of_earlier_request = created
-            .is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
-        let is_retry_due =
-            created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
-        Ok(match status.phase {
-            BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
-                (PreRestoreBackup::Done, None)
-            }
-            BackupPhase::Completed => (missing, None),
-            BackupPhase::Failed if is_of_earlier_request => (missing, None),
-            // A backup fails permanently one hour after its creation.
-            BackupPhase::Failed if is_retry_due => (missing, None),
-            phase => {
-                let legacy =
-                    status.message.as_deref().map(legacy_messages::infer_backup_wait_reason);
-                let reason = status.reason.or(legacy);
-                let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
-                (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
-            }
-        })
     }
 
     async fn resolve_backup(&self, name: &str) -> Result<RestoreSource, RestoreSourceError> {
@@ -627,31 +511,6 @@ impl RestoreResolver<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const ID: &str = "9d3f0c1b2a4e5f60";
-
-    #[test]
-    fn request_applies_only_to_the_named_cluster() {
-        let parsed =
-            |anyway| Some(Ok(ParsedRestoreAnnotation { backup: "b", anyway, outage: None }));
-        assert_eq!(parse_restore_annotation(&format!("{ID}/b"), ID), parsed(false));
-        assert_eq!(parse_restore_annotation(&format!(" {ID}/b \n"), ID), parsed(false));
-        assert_eq!(parse_restore_annotation(&format!("{ID}/b/anyway"), ID), parsed(true));
-        let target =
-            ParsedRestoreAnnotation { backup: "@2026-12-20T10:03:00Z", anyway: true, outage: None };
-        let value = format!("{ID}/@2026-12-20T10:03:00Z/anyway");
-        assert_eq!(parse_restore_annotation(&value, ID), Some(Ok(target)));
-        let outage = "2026-12-20T10:03:00Z".parse().ok();
-        let advised = ParsedRestoreAnnotation { backup: "b", anyway: true, outage };
-        let value = format!("{ID}/b/anyway/outage-20261220T100300Z");
-        assert_eq!(parse_restore_annotation(&value, ID), Some(Ok(advised)));
-        assert_eq!(parse_restore_annotation("48c185c1b7d63837/b", ID), None, "used up");
-        for wrong in ["b", "", "demo/b", ID, &format!("{ID}/"), &format!("{ID}/b/c")] {
-            let result = parse_restore_annotation(wrong, ID).expect("a result");
-            let message = result.expect_err("an invalid value");
-            assert!(message.contains(&format!("write {ID}/NAME")), "{message}");
-        }
-    }
 
     #[test]
     fn a_target_has_a_size_with_or_without_an_earlier_backup() {

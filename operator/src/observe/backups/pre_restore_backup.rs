@@ -1,0 +1,84 @@
+//! Derives the progress of the pre-restore backup, which saves the current data before an in-place restore.
+
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+
+use super::freshness::{BackupTimes, is_backup_fresh};
+use crate::{
+    api::{BackupPhase, BackupWaitReason, EtcdBackup, legacy_messages},
+    cluster::desired::RestoreSource,
+    observe::Observed,
+};
+
+/// Annotation that marks the backup taken before an in-place restore. Its value identifies that restore.
+pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
+
+/// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
+const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
+
+/// A failed pre-restore backup counts as an attempt for a restore request if it was created at most this long before
+/// the request. An older one belongs to an earlier request, so a new backup starts immediately.
+const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
+
+/// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum PreRestoreBackup {
+    /// The backup is complete, not needed, or skipped at the user's request.
+    #[default]
+    Done,
+    /// The operator must create the pre-restore backup, as an EtcdBackup with this name.
+    Make(String),
+    /// The restore is waiting for the EtcdBackup `name`. `message` is that backup's status message, and `failed` is
+    /// true if its phase is `Failed`.
+    Awaited { name: String, message: Option<String>, failed: bool },
+}
+
+/// Returns `CLUSTER_ID/BACKUP`, the annotation value that links a pre-restore backup to its restore.
+///
+/// Every restore changes the etcd cluster ID, so a later restore cannot mistake this backup for its own.
+pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String {
+    let replaces = source.replaces.as_deref().unwrap_or_default();
+    format!("{replaces}/{}", source.backup)
+}
+
+/// Returns the progress of the backup that must precede the restore of `source`, and why that backup is waiting.
+pub(super) fn pre_restore_backup_state(
+    backups: &[EtcdBackup],
+    cluster_name: &str,
+    source: &RestoreSource,
+    observed: &Observed,
+    (requested_at, now): (Timestamp, Timestamp),
+) -> (PreRestoreBackup, Option<BackupWaitReason>) {
+    let before = before_restore_annotation_value(source);
+    let is_for_this = |it: &&EtcdBackup| {
+        it.annotations().get(BEFORE_RESTORE_ANNOTATION).is_some_and(|it| *it == before)
+    };
+    let mut known: Vec<&EtcdBackup> = backups.iter().filter(is_for_this).collect();
+    known.sort_by_key(|it| it.creation_timestamp().map(|it| it.0));
+    let stamp = now.strftime("%Y%m%d%H%M%S");
+    let missing = PreRestoreBackup::Make(format!("{cluster_name}-{stamp}"));
+    let Some(latest) = known.last() else { return (missing, None) };
+    let status = latest.status.clone().unwrap_or_default();
+    let created = latest.creation_timestamp().map(|it| it.0);
+    let made: Vec<BackupTimes> =
+        known.iter().filter_map(|it| BackupTimes::from_backup(it)).collect();
+    let is_of_earlier_request =
+        created.is_none_or(|it| requested_at.duration_since(it) > PRE_RESTORE_BACKUP_REUSE_PERIOD);
+    let is_retry_due =
+        created.is_none_or(|it| now.duration_since(it) > PRE_RESTORE_BACKUP_RETRY_DELAY);
+    match status.phase {
+        BackupPhase::Completed if is_backup_fresh(&made, observed, now) => {
+            (PreRestoreBackup::Done, None)
+        }
+        BackupPhase::Completed => (missing, None),
+        BackupPhase::Failed if is_of_earlier_request => (missing, None),
+        // A backup fails permanently one hour after its creation.
+        BackupPhase::Failed if is_retry_due => (missing, None),
+        phase => {
+            let legacy = status.message.as_deref().map(legacy_messages::infer_backup_wait_reason);
+            let reason = status.reason.or(legacy);
+            let (name, failed) = (latest.name_any(), phase == BackupPhase::Failed);
+            (PreRestoreBackup::Awaited { name, message: status.message, failed }, reason)
+        }
+    }
+}
