@@ -17,6 +17,7 @@ use std::{
 };
 
 use futures::{StreamExt, future::Shared};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, ResourceExt,
@@ -51,7 +52,7 @@ use crate::{
         FIELD_MANAGER,
         backup::{agent_pod::BACKUP_LABEL, archiver_pod::archiver_backup_name_prefix},
     },
-    validate::spec_for_backups,
+    validate::{SpecForBackups, spec_for_backups},
 };
 
 pub(super) struct BackupContext {
@@ -165,23 +166,11 @@ async fn reconcile(
         return context.delete_backup(&backup).await.map(|()| Requeue::await_change());
     }
     let now = context.backend.clock.now();
-    let mut step = backup::next_backup_step(&seen, now);
-    if let (Some(attempt), Some(effective)) = (&step.start, &effective) {
-        let is_missing = pod.is_none() && attempt.number > 1;
-        if let Err(other) = context.acquire_backup_slot(&backup) {
-            let why = format!("waiting for EtcdBackup {other} to finish");
-            step = backup::blocked_backup_step(&seen, why, false, now);
-        } else if !context.is_cached_backup_current(&backup).await?
-            || !context.is_cluster_spec_current(&effective.cluster).await?
-            || (is_missing && context.pod_exists_in_api(&backup, attempt.number - 1).await?)
-        {
-            return Ok(Requeue::requeue(RETRY_DELAY));
-        } else if let Err(failed) = context.create_backup_pod(&backup, effective, attempt).await {
-            context.release_backup_slot(&backup);
-            let why = failed.rejection_message().ok_or(failed)?;
-            step = backup::blocked_backup_step(&seen, why, true, now);
-        }
-    }
+    let step = backup::next_backup_step(&seen, now);
+    let Some(step) = context.start_planned_attempt(step, &seen, effective.as_ref(), now).await?
+    else {
+        return Ok(Requeue::requeue(RETRY_DELAY));
+    };
     if step.status.phase.is_final() && !is_finished {
         backup = context.finalize_backup(backup, &step).await?;
     }
@@ -197,6 +186,40 @@ async fn reconcile(
 }
 
 impl BackupContext {
+    /// Starts the attempt that `step` plans, if any, and returns the step to record. Returns `None` if a cache is stale.
+    async fn start_planned_attempt(
+        &self,
+        mut step: backup::BackupStep,
+        seen: &ObservedBackup<'_>,
+        effective: Option<&SpecForBackups<'_>>,
+        now: Timestamp,
+    ) -> Result<Option<backup::BackupStep>, BackupError> {
+        let (Some(attempt), Some(effective)) = (&step.start, effective) else {
+            return Ok(Some(step));
+        };
+        let backup = seen.backup;
+        if let Err(other) = self.acquire_backup_slot(backup) {
+            let why = format!("waiting for EtcdBackup {other} to finish");
+            return Ok(Some(backup::blocked_backup_step(seen, why, false, now)));
+        }
+        let is_missing = seen.pod.is_none() && attempt.number > 1;
+        if !self.is_cached_backup_current(backup).await?
+            || !self.is_cluster_spec_current(&effective.cluster).await?
+            || (is_missing && self.pod_exists_in_api(backup, attempt.number - 1).await?)
+        {
+            return Ok(None);
+        }
+        match self.ensure_backup_pod(backup, effective, attempt).await {
+            Ok(store) => step.status.store = Some(store),
+            Err(failed) => {
+                self.release_backup_slot(backup);
+                let why = failed.rejection_message().ok_or(failed)?;
+                step = backup::blocked_backup_step(seen, why, true, now);
+            }
+        }
+        Ok(Some(step))
+    }
+
     fn namespaced_api<K: NamespacedResource>(&self, namespace: &str) -> Api<K> {
         Api::namespaced(self.backend.kube.clone(), namespace)
     }

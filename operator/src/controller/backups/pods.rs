@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
+use serde_json::{Value, json};
 use tracing::info;
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
     wrap_kube_error,
 };
 use crate::{
-    api::{EtcdBackup, EtcdCluster},
+    api::{EtcdBackup, EtcdCluster, Store},
     backup::BackupAttempt,
     cluster::identity::{ClusterIdentity, domain_from_status},
     execute::{create_agent_pod, delete_by_uid},
@@ -24,6 +25,9 @@ use crate::{
     },
     validate::{SpecForBackups, validate},
 };
+
+/// Annotation on a backup pod: the store that it writes to, as JSON. Pods of earlier releases lack it.
+const STORE_ANNOTATION: &str = "etcd.etcd.io/backup-store";
 
 impl BackupContext {
     /// Whether the API server has the backup pod for attempt number `attempt`. The cache may not show a new pod yet.
@@ -73,12 +77,35 @@ impl BackupContext {
         own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
     }
 
-    pub(super) async fn create_backup_pod(
+    /// Creates the pod for `attempt` unless it exists, and returns the store that the pod writes to.
+    ///
+    /// The pod exists if the operator created it earlier but failed to record the attempt. The user may have changed
+    /// the store since then.
+    pub(super) async fn ensure_backup_pod(
         &self,
         backup: &EtcdBackup,
         effective: &SpecForBackups<'_>,
         attempt: &BackupAttempt,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Store, BackupError> {
+        let pod = self.build_backup_pod(backup, effective, attempt).await?;
+        let namespace = backup.namespace().unwrap_or_default();
+        let name = backup_pod_name(&backup.name_any(), attempt.number);
+        let pods = self.namespaced_api(&namespace);
+        let is_new = create_agent_pod(&pods, pod, &effective.cluster.spec.resources).await;
+        if is_new.map_err(wrap_kube_error("create the backup pod"))? {
+            info!(namespace, pod = name, member = attempt.member, "backing up");
+            return Ok(attempt.store.clone());
+        }
+        let existing = pods.get_opt(&name).await.map_err(wrap_kube_error("read the backup pod"))?;
+        Ok(existing.as_ref().and_then(store_of_pod).unwrap_or_else(|| attempt.store.clone()))
+    }
+
+    async fn build_backup_pod(
+        &self,
+        backup: &EtcdBackup,
+        effective: &SpecForBackups<'_>,
+        attempt: &BackupAttempt,
+    ) -> Result<Value, BackupError> {
         let cluster = &*effective.cluster;
         let identity = ClusterIdentity {
             name: cluster.name_any(),
@@ -109,6 +136,7 @@ impl BackupContext {
         let mut pod = backup_pod(backup, attempt.number, &source);
         BackupPodSettings { backup, cluster, agent_image: self.image.as_deref() }
             .annotate(&mut pod);
+        pod["metadata"]["annotations"][STORE_ANNOTATION] = json!(json!(attempt.store).to_string());
         if backup.annotations().contains_key(BEFORE_RESTORE_ANNOTATION) {
             let options = cluster.spec.backup.as_ref();
             mount_decryption_keys(&mut pod, options.and_then(|it| it.identity_secret_ref.as_ref()));
@@ -116,15 +144,7 @@ impl BackupContext {
                 add_etcdutl_check_container(&mut pod, &desired.image);
             }
         }
-        let pod = with_pull_policy(pod, self.pull_policy.as_deref());
-        let pods = self.namespaced_api(&identity.namespace);
-        let made = create_agent_pod(&pods, pod, &cluster.spec.resources).await;
-        if made.map_err(wrap_kube_error("create the backup pod"))? {
-            let (namespace, member) = (identity.namespace, &attempt.member);
-            let pod = backup_pod_name(&backup.name_any(), attempt.number);
-            info!(namespace, pod, member, "backing up");
-        }
-        Ok(())
+        Ok(with_pull_policy(pod, self.pull_policy.as_deref()))
     }
 
     /// Returns the arguments that tell a backup pod not to delete the backup that a drill (restore test) is using.
@@ -160,6 +180,10 @@ impl BackupContext {
 fn possible_pod_names(backup: &EtcdBackup, attempt: u32) -> [String; 2] {
     let name = backup.name_any();
     [backup_pod_name(&name, attempt), legacy_backup_pod_name(&name, attempt)]
+}
+
+fn store_of_pod(pod: &Pod) -> Option<Store> {
+    serde_json::from_str(pod.annotations().get(STORE_ANNOTATION)?).ok()
 }
 
 fn serves_tls(cluster: &EtcdCluster) -> bool {
