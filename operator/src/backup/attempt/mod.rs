@@ -25,6 +25,9 @@ use crate::{
 
 /// Failed attempts are retried until the EtcdBackup is this old.
 const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
+/// A backup pod gets at least this long to start, even if the backup was queued for longer than `BACKUP_RETRY_TIMEOUT`.
+/// Pulling an image or attaching a volume can take several minutes.
+const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// Initial delay between attempts. It doubles up to `MAX_RETRY_DELAY`.
 const INITIAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(10);
@@ -101,7 +104,7 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
     }
     let pod = seen.pod.filter(|pod| !pod.terminating);
     let is_overdue =
-        || is_past_retry_timeout(seen, now) && pod.is_some_and(|it| it.is_past_start_timeout(now));
+        || is_past_retry_timeout(seen, now) && pod.is_some_and(|it| is_past_start_timeout(it, now));
     match pod.map(|pod| &pod.state) {
         // The pod has not started, and the objects that it needs were deleted with the cluster.
         Some(AgentState::Running { trouble: Some(_) }) if seen.cluster.is_none() => {
@@ -189,6 +192,10 @@ fn failed_backup_step(seen: &ObservedBackup<'_>, status: EtcdBackupStatus) -> Ba
 fn is_past_retry_timeout(seen: &ObservedBackup<'_>, now: Timestamp) -> bool {
     let created = seen.backup.creation_timestamp();
     created.is_some_and(|created| now.duration_since(created.0) >= BACKUP_RETRY_TIMEOUT)
+}
+
+fn is_past_start_timeout(pod: &AgentPod, now: Timestamp) -> bool {
+    pod.created.is_some_and(|created| now.duration_since(created) >= POD_START_TIMEOUT)
 }
 
 fn handle_pod_success(

@@ -136,6 +136,18 @@ fn only_a_pod_that_never_starts_times_out() {
 }
 
 #[test]
+fn the_pod_of_a_long_queued_backup_may_start_slowly() {
+    let mut backup = backup(json!({"phase": "Running", "attempts": 1}));
+    backup.metadata.creation_timestamp = Some(Time(at(0) - BACKUP_RETRY_TIMEOUT));
+    let phase_at = |minute| {
+        let stalled = Some(AgentState::Running { trouble: Some("no container".to_owned()) });
+        let decide = |seen: &ObservedBackup<'_>| next_backup_step(seen, at(minute));
+        with_observed_backup(&backup, stalled, &"c1".to_owned(), decide).status.phase
+    };
+    assert_eq!((phase_at(14), phase_at(15)), (BackupPhase::Running, BackupPhase::Failed));
+}
+
+#[test]
 fn a_rejected_pod_is_reported_and_times_out() {
     let (backup, id) = (backup(json!({})), "c1".to_owned());
     let blocked = |why: &str, is_refused: bool, minute: u32| {

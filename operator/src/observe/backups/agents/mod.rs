@@ -42,24 +42,21 @@ pub struct AgentPod {
 const FIRST_CONTAINER_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 impl AgentPod {
-    pub(crate) fn is_past_start_timeout(&self, now: Timestamp) -> bool {
-        self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_TIMEOUT)
-    }
-
     /// Marks the pod as stuck if no container has started in time. This covers causes that the pod's status does not
     /// show: the kubelet reports a volume that it cannot attach or mount only in events.
     pub(crate) fn detect_stalled_start(&mut self, pod: &Pod, now: Timestamp) {
         let mut states =
             pod.status.iter().flat_map(container_statuses).filter_map(|it| it.state.as_ref());
         let has_started = states.any(|it| it.running.is_some() || it.terminated.is_some());
-        let is_late = self.is_past_start_timeout(now);
+        let is_late =
+            self.created.is_some_and(|it| now.duration_since(it) >= FIRST_CONTAINER_TIMEOUT);
         if let AgentState::Running { trouble: trouble @ None } = &mut self.state
             && is_late
             && !has_started
         {
             *trouble = Some(format!(
                 "no container of pod {} has started. Check the pod's events for a volume or Secret \
-                 that cannot be mounted",
+                 that cannot be mounted, or for a slow image pull",
                 self.name
             ));
         }
