@@ -9,12 +9,13 @@ use simulator::{
     etcd::{DataDirSummary, Disk, StatusSnapshot},
     kubernetes::api::{
         ApiServer,
-        resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS},
+        resource::{NODES, PERSISTENT_VOLUME_CLAIMS, PERSISTENT_VOLUMES, PODS, STATEFUL_SETS},
     },
     runtime::SimRuntime,
     world::World,
 };
 
+use super::desired_size::desired_size;
 use crate::{
     adapter::{Adapter, cluster_kind},
     destructive_call::{DataPlacement, MemberData, VolumeState},
@@ -71,12 +72,13 @@ impl ClusterObjects {
             objects.retain(|it| is_member_object(name(it), object_name(&cluster)));
             objects
         };
+        let stateful_set = api.get(&STATEFUL_SETS, namespace, object_name(&cluster));
         Self {
             pods: its(api.list(&PODS, Some(namespace)), object_name),
             claims: its(api.list(&PERSISTENT_VOLUME_CLAIMS, Some(namespace)), object_name),
             volumes: its(api.list(&PERSISTENT_VOLUMES, None), volume_claim_name),
             nodes: api.list(&NODES, None),
-            wanted: cluster["spec"]["size"].as_i64(),
+            wanted: desired_size(&cluster, stateful_set.as_deref()),
             cluster,
         }
     }

@@ -6,6 +6,7 @@
 
 mod call_target;
 mod data_copies;
+mod desired_size;
 mod restrictions;
 mod unowned;
 
