@@ -62,7 +62,10 @@ impl UnscriptedScenarioGenerator {
         );
         self.push_oracle_expectation(Oracle::Converges, CONVERGE_TIMEOUT_SECS);
         if INPUT_TABLE.has_reachable_store(self.spec.valid_spec()) {
-            self.push_oracle_expectation(Oracle::BackupSucceeds, BACKUP_OR_STARTUP_TIMEOUT_SECS);
+            // A cluster runs one backup at a time, and all requested backups may still be queued.
+            let queue_secs = self.requested_backups * self.snapshot_transfer_secs;
+            let timeout_secs = BACKUP_OR_STARTUP_TIMEOUT_SECS + queue_secs;
+            self.push_oracle_expectation(Oracle::BackupSucceeds, timeout_secs);
         }
         // Each of the last two checks costs as much as a short scenario, so a seed gets at most one of them.
         match self.random.random_range(0..3) {

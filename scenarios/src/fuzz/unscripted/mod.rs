@@ -88,6 +88,10 @@ struct UnscriptedScenarioGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
+    /// Seconds that the backup store takes per snapshot.
+    snapshot_transfer_secs: u64,
+    /// The number of EtcdBackups that the scenario has created so far.
+    requested_backups: u64,
     /// How many more times the generator must pick a wait of only a few seconds. Short waits make the next operations
     /// run while the cluster is still starting.
     short_waits_left: u32,
@@ -129,6 +133,11 @@ impl UnscriptedScenarioGenerator {
             swarm: FaultGenerator::new(seed, kinds),
             kinds: kinds.to_vec(),
             slowdown: surroundings.environment.timeout_factor().into(),
+            snapshot_transfer_secs: surroundings
+                .environment
+                .snapshot_transfer
+                .map_or(0, |it| it.duration().as_secs()),
+            requested_backups: 0,
             damages: Vec::new(),
             cluster,
             spec,
@@ -148,6 +157,7 @@ impl UnscriptedScenarioGenerator {
     /// Appends an instruction if it is valid in the current state. Returns whether it was appended.
     fn push_if_valid(&mut self, line: Instruction) -> bool {
         let makes_sense = self.state.apply_instruction(&line).is_ok();
+        self.requested_backups += u64::from(makes_sense && requests_backup(&line));
         self.lines.extend(makes_sense.then_some(line));
         makes_sense
     }
@@ -219,4 +229,9 @@ fn choose_weighted_subset<T: Copy>(
 
 fn span_from_secs(count: u64) -> Span {
     Span::from_millis(count * 1_000).unwrap_or(Span::SECOND)
+}
+
+fn requests_backup(line: &Instruction) -> bool {
+    let Instruction::Do(Action::User(action)) = line else { return false };
+    action.yaml_argument().value()["kind"] == "EtcdBackup"
 }

@@ -6,7 +6,10 @@ use chaos::{
 };
 use rand::{Rng, seq::IndexedRandom};
 
-use super::{UnscriptedScenarioGenerator, choose_weighted, choose_weighted_subset, span_from_secs};
+use super::{
+    UnscriptedScenarioGenerator, choose_weighted, choose_weighted_subset, requests_backup,
+    span_from_secs,
+};
 use crate::{
     inputs::{AnnotationEntry, INPUT_TABLE, WhenSettable, YamlFlowMapping},
     scenario::{
@@ -153,8 +156,7 @@ impl UnscriptedScenarioGenerator {
     }
 
     fn may_have_backup(&self) -> bool {
-        let is_backup = |line: &Instruction| matches!(line, Instruction::Do(Action::User(action)) if action.yaml_argument().value()["kind"] == "EtcdBackup");
-        self.spec.has_field("backup.schedule") || self.lines.iter().any(is_backup)
+        self.spec.has_field("backup.schedule") || self.lines.iter().any(requests_backup)
     }
 
     fn push_create_cluster(&mut self) {

@@ -8,7 +8,7 @@ use super::*;
 use crate::{
     inputs::SpecValidity,
     scenario::{
-        UserAction,
+        Oracle, UserAction,
         actions::generic::{CREATE_WITH_SPEC, PATCH_SPEC},
         parse,
     },
@@ -94,4 +94,27 @@ fn a_scenario_that_no_operator_could_pass_is_unfair() {
     ] {
         assert!(check_lines(&format!("{obstacle}\n{follows}")).is_err(), "{obstacle}");
     }
+}
+
+#[test]
+fn the_final_backup_has_time_to_wait_for_all_queued_backups() {
+    let mut setup = KubernetesSetup::default();
+    setup.environment.snapshot_transfer = Some(span_from_secs(90));
+    let mut generators =
+        (1..100).map(|seed| UnscriptedScenarioGenerator::new(Seed(seed), &[], &setup));
+    let has_store =
+        |it: &UnscriptedScenarioGenerator| INPUT_TABLE.has_reachable_store(it.spec.valid_spec());
+    let mut generator = generators.find(has_store).expect("a spec with a backup store");
+    let backup = "apply {apiVersion: etcd.etcd.io/v1alpha1, kind: EtcdBackup, metadata: {name: b}}";
+    for line in ["create the cluster"].into_iter().chain([backup; 20]) {
+        assert!(generator.push_random_line(&[line.to_owned()]), "{line}");
+    }
+    generator.push_convergence_phase();
+    let timeout = generator.lines.iter().find_map(|line| match line {
+        Instruction::Expect(Expectation::Oracle { oracle: Oracle::BackupSucceeds, within }) => {
+            Some(within.duration().as_secs())
+        }
+        _ => None,
+    });
+    assert!(timeout >= Some(21 * 90), "{timeout:?}");
 }
