@@ -43,7 +43,7 @@ pub mod version;
 mod workload_identity;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
+use kube::{CustomResourceExt, ResourceExt};
 use serde_json::Value;
 
 pub use crate::compat::api::*;
@@ -97,6 +97,12 @@ pub(crate) use workload_identity::google_token_audiences;
 pub const CRD_REVISION_ANNOTATION: &str = "etcd.etcd.io/crd-revision";
 /// The revision of the CRD schemas. Increment it with every CRD change.
 pub(crate) const CRD_REVISION: u32 = 37;
+
+/// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
+pub(crate) fn crd_revision(crd: &impl ResourceExt) -> u32 {
+    let written = crd.annotations().get(CRD_REVISION_ANNOTATION);
+    written.and_then(|it| it.parse().ok()).unwrap_or(1)
+}
 
 /// The CustomResourceDefinition of [`EtcdCluster`].
 #[must_use]

@@ -16,6 +16,7 @@ mod fleet;
 pub mod leader_election;
 mod member_setup;
 mod observation;
+mod pruned_bootstrap;
 mod queue;
 mod reconcile;
 mod reconcile_failed;

@@ -12,6 +12,7 @@ use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
+    pruned_bootstrap::check_bootstrap_is_intact,
     queue::Requeue,
     reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
     shard::ShardOwnershipDecision,
@@ -46,10 +47,11 @@ pub(super) async fn reconcile_cluster(
         events::report_managed_by_other_operator(context, cluster, why).await;
         return Ok(Requeue::After(OTHER_OPERATORS_CLUSTER_POLL_INTERVAL));
     }
-    let done = match resolve_valid_spec(cluster, set.as_deref()) {
-        Ok(followed) => run_rounds(&followed, context).await,
-        Err(invalid) => Err(invalid.into()),
-    };
+    let done = async {
+        check_bootstrap_is_intact(cluster, context).await?;
+        run_rounds(&resolve_valid_spec(cluster, set.as_deref())?, context).await
+    }
+    .await;
     let Err(ReconcileFailed::Invalid(invalid)) = done else { return done };
     report_invalid_spec(cluster, context, &invalid).await
 }

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use crate::{
     api,
-    api::EtcdCluster,
+    api::{EtcdCluster, crd_revision},
     error::error_chain_to_string,
     metrics::{CrdProblem, Metrics},
     resources::FIELD_MANAGER,
@@ -206,12 +206,6 @@ fn install_outcome_from_error(error: kube::Error) -> Result<CrdInstallOutcome, k
         kube::Error::Api(answer) if answer.code == 403 => Ok(CrdInstallOutcome::NotAllowed),
         other => Err(other),
     }
-}
-
-/// Returns the schema revision from the CRD's annotation, or 1 for the operator's first release, which set none.
-fn crd_revision(crd: &impl ResourceExt) -> u32 {
-    let written = crd.annotations().get(api::CRD_REVISION_ANNOTATION);
-    written.and_then(|it| it.parse().ok()).unwrap_or(1)
 }
 
 #[cfg(test)]

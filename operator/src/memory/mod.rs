@@ -1,12 +1,14 @@
 //! Per-cluster in-memory state that is kept between reconciles and dropped when the cluster is deleted.
 //!
-//! Invariants: losing this state is harmless. It only makes the next reconcile slower or costs extra requests.
+//! Invariants: losing this state only makes the next reconcile slower or costs extra requests. The exception is
+//! [`bootstrap`]: a new process cannot tell that an older CRD pruned `spec.bootstrap` while no operator was running.
 //!
 //! | module | contents |
 //! |---|---|
 //! | [`status`] | the last written status, and the latest API server response |
 //! | [`applied`] | recent writes that the caches do not show yet, and the last check without drift |
 //! | [`backoff`] | how long the cluster has been waiting for the same thing |
+//! | [`bootstrap`] | `spec.bootstrap` of a cluster that is not bootstrapped yet |
 //! | [`compaction`] | when a database's in-use size last decreased |
 //! | [`corruption`] | which members' data differs, after a CORRUPT alarm |
 //! | [`drain`] | when a member left the client Service |
@@ -16,6 +18,7 @@
 
 mod applied;
 mod backoff;
+mod bootstrap;
 mod certificates;
 mod compaction;
 mod corruption;
@@ -59,6 +62,7 @@ struct ClusterMemory {
     status: status::RememberedStatus,
     applied: applied::RecentWrites,
     wait: Option<backoff::BackoffState>,
+    bootstrap: Option<Box<bootstrap::BootstrapRequest>>,
     is_rollout_edited: bool,
     certificates: Option<certificates::CachedCertificates>,
     users: Option<users::LastUserSync>,

@@ -309,6 +309,8 @@ fn statuses_equal_ignoring(
     rest(one) == rest(other)
 }
 
+pub(crate) const BOOTSTRAP_PRUNED_REASON: &str = "BootstrapPruned";
+
 /// Computes the status for an invalid spec: the previous status, with conditions that tell the user what to fix.
 #[must_use]
 pub fn invalid_spec_status(
@@ -319,6 +321,7 @@ pub fn invalid_spec_status(
     let (reason, needs_attention) = match invalid {
         InvalidSpec::CertificateAwaited(_) => ("CertificateAwaited", false),
         InvalidSpec::PausedWithoutCertificates(_) => ("CertificatesMissing", true),
+        InvalidSpec::BootstrapPruned => (BOOTSTRAP_PRUNED_REASON, true),
         _ => ("InvalidSpec", true),
     };
     let degraded = new_condition(DEGRADED, needs_attention, reason, invalid.to_string());

@@ -105,6 +105,13 @@ pub enum InvalidSpec {
          sets this field"
     )]
     Metadata { field: &'static str },
+    /// An older CRD made the API server prune fields of `spec.bootstrap` before the cluster was bootstrapped.
+    #[error(
+        "the API server dropped fields of spec.bootstrap, because an older CRD was installed. The \
+         cluster would start with the wrong data, so the operator has stopped creating it. Install \
+         the current CRD, then apply the EtcdCluster's manifest again"
+    )]
+    BootstrapPruned,
 }
 
 /// Validates an EtcdCluster and returns its desired state. Does not read the cluster's StatefulSet, pods or PVCs;
