@@ -124,12 +124,16 @@ fn restart_preconditions(
     let is_needed = matches!(why, RestartReason::ForceNewCluster | RestartReason::RecoveryOver);
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
+    let is_volume_gone = why == RestartReason::VolumeGone;
+    // If the PVC was already terminating, the planner has decided that the repair loses no data.
+    let is_pvc_intact = observed.claims.get(&ordinal).is_some_and(|claim| !claim.terminating);
+    let relies_on_pvc = is_outdated || (is_pvc_intact && !is_volume_gone);
     vec![
-        (why == RestartReason::VolumeGone).then_some(Precondition::LacksClaim(ordinal)),
+        is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),
         serves.then_some(Precondition::MayBeMade(ordinal)),
         // The last request to the API server before the restart: a PVC that is deleted after it loses its data.
-        is_outdated.then_some(Precondition::KeepsVolume(ordinal)),
+        relies_on_pvc.then_some(Precondition::KeepsVolume(ordinal)),
         serves.then_some(Precondition::OthersAnswer(ordinal)),
     ]
 }

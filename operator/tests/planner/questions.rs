@@ -1,6 +1,6 @@
 //! Tests for the preconditions that the operator rechecks just before it executes an action.
 
-use operator::plan::plan;
+use operator::plan::{Action, Precondition, RestartReason, plan};
 
 use crate::sketch::{NOW, read};
 
@@ -34,4 +34,19 @@ fn adding_a_member_has_no_preconditions() {
          demo-0 leader",
     );
     assert_eq!(questions, [] as [&str; 0]);
+}
+
+#[test]
+fn a_repair_restart_rechecks_the_pvc_unless_the_planner_saw_its_deletion() {
+    use RestartReason::*;
+    let (_, intact) = read("want 1 on 3.5.21 bootstrapped\ndemo-0 leader");
+    let mut terminating = intact.clone();
+    terminating.claims.get_mut(&0).expect("the member has a PVC").terminating = true;
+    let recoveries = [ForceNewCluster, RecoveryOver, EarlierMember];
+    for why in recoveries.into_iter().chain([Released, HeldBack, Stranded, Standoff, Locked]) {
+        let restart = Action::RestartPod { ordinal: 0, uid: String::new(), why };
+        let check = Precondition::KeepsVolume(0);
+        assert_eq!(restart.preconditions(&intact).last(), Some(&check), "{why:?}");
+        assert!(!restart.preconditions(&terminating).contains(&check), "{why:?}");
+    }
 }
