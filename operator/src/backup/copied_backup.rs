@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use super::SCHEDULED_ANNOTATION;
 use crate::{
     api::{EtcdBackup, EtcdCluster},
-    observe::{BEFORE_RESTORE_ANNOTATION, BEFORE_UPGRADE_ANNOTATION},
+    observe::{BEFORE_UPGRADE_ANNOTATION, BeforeRestoreAnnotation},
 };
 
 /// The label that Velero puts on every object that it restores.
@@ -31,9 +31,8 @@ pub(crate) fn is_copy_from_earlier_cluster(
         return true;
     }
     let annotation = |key| backup.annotations().get(key);
-    let before_restore = annotation(BEFORE_RESTORE_ANNOTATION);
-    if let Some((replaced, _)) = before_restore.and_then(|it| it.split_once('/')) {
-        return cluster_id.is_none_or(|id| id != replaced);
+    if let Some(restore) = BeforeRestoreAnnotation::from_backup(backup) {
+        return cluster_id.is_none_or(|id| id != restore.cluster_id);
     }
     let name = backup.name_any();
     if annotation(BEFORE_UPGRADE_ANNOTATION).is_some() {
@@ -60,6 +59,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::observe::BEFORE_RESTORE_ANNOTATION;
 
     /// Calls `is_copy_from_earlier_cluster` for a cluster that was created at noon and has the etcd cluster ID c1.
     fn is_earlier_backup(name: &str, metadata: Value) -> bool {

@@ -67,7 +67,7 @@ pub use backups::{
 pub(crate) use backups::{
     agents::is_missing_etcdutl_error,
     latest_backup::cluster_of_backup_pod,
-    pre_restore_backup::before_restore_annotation_value,
+    pre_restore_backup::{BeforeRestoreAnnotation, before_restore_annotation_value},
     restore_annotation::OUTAGE_TIME_PREFIX,
     restores::{first_member_data_dir, has_member_0_been_restored},
 };

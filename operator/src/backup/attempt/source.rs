@@ -12,7 +12,7 @@ use crate::{
         restore_target::RESTORE_TARGET_PREFIX,
     },
     backup::copied_backup::is_copy_from_earlier_cluster,
-    observe::BEFORE_RESTORE_ANNOTATION,
+    observe::BeforeRestoreAnnotation,
 };
 
 /// Returns the name of the source member and the store, or the reason why the backup must wait.
@@ -73,7 +73,7 @@ fn current_restore_store<'a>(
     cluster: &'a EtcdCluster,
     recorded: &Store,
 ) -> Option<&'a Store> {
-    let (_, target) = seen.backup.annotations().get(BEFORE_RESTORE_ANNOTATION)?.split_once('/')?;
+    let target = BeforeRestoreAnnotation::from_backup(seen.backup)?.target;
     if is_copy_from_earlier_cluster(seen.backup, cluster, seen.cluster_id) {
         return None;
     }

@@ -15,7 +15,7 @@ use crate::{
     backup::{BackupAttempt, SCHEDULED_ANNOTATION},
     cluster::identity::RESTORE_ANNOTATION,
     k8s::lookup::find_by_name,
-    observe::BEFORE_RESTORE_ANNOTATION,
+    observe::BeforeRestoreAnnotation,
     resources::backup::agent_keys::encryption_recipient_args,
     validate::SpecForBackups,
 };
@@ -108,8 +108,8 @@ pub(super) async fn restore_preflight_args(
     backup: &EtcdBackup,
     backups: &Api<EtcdBackup>,
 ) -> kube::Result<Vec<String>> {
-    let before = backup.annotations().get(BEFORE_RESTORE_ANNOTATION);
-    let Some((_, goal)) = before.and_then(|it| it.split_once('/')) else { return Ok(Vec::new()) };
+    let Some(restore) = BeforeRestoreAnnotation::from_backup(backup) else { return Ok(Vec::new()) };
+    let goal = restore.target;
     if goal == LATEST_RESTORE_TARGET {
         return Ok(vec!["--opens".to_owned(), goal.to_owned()]);
     }

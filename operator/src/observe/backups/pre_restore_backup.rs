@@ -41,6 +41,26 @@ pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String 
     format!("{replaces}/{}", source.backup)
 }
 
+/// The parsed value of [`BEFORE_RESTORE_ANNOTATION`].
+pub(crate) struct BeforeRestoreAnnotation<'a> {
+    /// ID of the etcd cluster whose data the restore replaces.
+    pub(crate) cluster_id: &'a str,
+    /// What is restored: the name of a backup, or a point in time such as `@latest`.
+    pub(crate) target: &'a str,
+}
+
+impl<'a> BeforeRestoreAnnotation<'a> {
+    pub(crate) fn parse(value: &'a str) -> Option<Self> {
+        let (cluster_id, target) = value.split_once('/')?;
+        Some(Self { cluster_id, target })
+    }
+
+    /// Returns `None` unless `backup` is a pre-restore backup.
+    pub(crate) fn from_backup(backup: &'a EtcdBackup) -> Option<Self> {
+        Self::parse(backup.annotations().get(BEFORE_RESTORE_ANNOTATION)?)
+    }
+}
+
 /// Returns the progress of the backup that must precede the restore of `source`, and why that backup is waiting.
 pub(super) fn pre_restore_backup_state(
     backups: &[EtcdBackup],

@@ -13,7 +13,7 @@ use crate::{
         ClusterIdentity, DATA_MOUNT, RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },
     etcd::MemberStatusResponse,
-    observe::{OUTAGE_TIME_PREFIX, Observed},
+    observe::{BeforeRestoreAnnotation, OUTAGE_TIME_PREFIX, Observed},
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
@@ -339,7 +339,7 @@ fn advice_without_survivor(
 /// Returns the target of the last restore if the latest backup holds the data that this restore discarded.
 fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
-    let (replaced, _) = latest.before_restore.as_ref()?.split_once('/')?;
+    let replaced = BeforeRestoreAnnotation::parse(latest.before_restore.as_ref()?)?.cluster_id;
     let restore = observed.status.restore.as_ref()?;
     let mut request = restore.request.as_ref()?.split('/').map(str::trim);
     let (cluster, target) = (request.next()?, request.next()?);
