@@ -25,7 +25,7 @@ pub(super) const FETCHED_SNAPSHOT_FILE: &str = "fetched.db";
 ///
 /// A file is checked against this list after it has been unpacked. The gzip and zip entries thus match only nested
 /// archives, such as a gzip file inside a zip file.
-const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 8] = [
     (b"\x50\x2a\x4d\x18", "pzstd"),
     (GZIP_MAGIC, "`nested gzip`"),
     (b"-----BEG", "ASCII armor"),
@@ -33,7 +33,10 @@ const UNSUPPORTED_FORMATS: [(&[u8], &str); 7] = [
     (b"BZh", "bzip2"),
     (ZIP_MAGIC, "`nested zip`"),
     (b"\x04\x22\x4d\x18", "lz4"),
+    (b"\x78\x9c", "zlib"),
 ];
+
+const TAR_MAGIC_OFFSET: usize = 257;
 
 /// The maximum number of change log files that are downloaded at the same time.
 pub(super) const MAX_CONCURRENT_DOWNLOADS: usize = 8;
@@ -73,8 +76,13 @@ pub(super) async fn download_log_files(
 
 /// Fails if `header`, the first bytes of `file`, indicate an unsupported compression or archive format.
 fn check_supported_format(header: &[u8], file: &Path) -> Result<(), FetchError> {
-    let packed = UNSUPPORTED_FORMATS.iter().find(|(with, _)| header.starts_with(with));
-    packed.map_or(Ok(()), |(_, with)| {
+    let by_prefix = UNSUPPORTED_FORMATS.iter().find(|(magic, _)| header.starts_with(magic));
+    let is_tar = header.get(TAR_MAGIC_OFFSET..).is_some_and(|it| it.starts_with(b"ustar"));
+    // Gardener's LZW files have no magic bytes. A database starts with the page number 0.
+    let is_lzw = file.extension() == Some("Z") && header.iter().take(8).any(|byte| *byte != 0);
+    let format =
+        by_prefix.map(|(_, name)| *name).or(is_tar.then_some("tar")).or(is_lzw.then_some("LZW"));
+    format.map_or(Ok(()), |with| {
         Err(RawSnapshotError::Packed { file: file.to_string(), with }.into())
     })
 }
@@ -149,4 +157,31 @@ pub(super) async fn rewrite_snapshot(
         staging.delete(file).await.map_err(|error| FetchError::Write(file.to_string(), error))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unsupported_format_is_named() {
+        let tar = [[0; TAR_MAGIC_OFFSET].as_slice(), b"ustar"].concat();
+        let files: [(&[u8], _, _); 3] = [
+            (b"\x78\x9c\xec", "Full.zlib", "zlib"),
+            (b"\x00\x01\x08", "Full.Z", "LZW"),
+            (&tar, "db.tgz", "tar"),
+        ];
+        for (header, name, format) in files {
+            let error = check_supported_format(header, &Path::from(name)).expect_err(name);
+            assert!(
+                error.to_string().contains(&format!("unsupported format {format}:")),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_extracted_database_may_keep_the_name_of_its_archive() {
+        assert!(check_supported_format(&[0; 16], &Path::from("Full.Z")).is_ok());
+    }
 }

@@ -6,9 +6,9 @@ use std::{io, sync::Arc};
 
 use async_compression::futures::bufread::GzipDecoder;
 use async_zip::{
+    StoredZipEntry,
     base::read1::{ZipOptions, seek::ZipArchiveReader},
     error::ZipError,
-    spec::constructs::CDR,
 };
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, StreamExt, TryStreamExt, future::ready, stream};
@@ -37,6 +37,9 @@ pub(in super::super) async fn unpack_snapshot_file(
     limit: u64,
 ) -> Result<ChunkStream, UnpackError> {
     if header.starts_with(ZIP_MAGIC) {
+        if is_zip_encrypted(header) {
+            return Err(ZipError::FeatureNotSupported("encryption").into());
+        }
         return Ok(fail_if_larger_than(unzip(store, file, limit).await?, limit));
     }
     let unpacked = unpack_stream(stream_raw_file(store, &file.location), keys).await?;
@@ -51,7 +54,8 @@ fn gunzip(file: ChunkStream) -> ChunkStream {
         file.map_err(io::Error::other).boxed();
     let mut decoder = GzipDecoder::new(file.into_async_read());
     decoder.multiple_members(true);
-    read_in_chunks(decoder)
+    // The decoder verifies the checksum itself.
+    read_in_chunks(decoder, |_| Ok(()))
 }
 
 async fn unzip(
@@ -59,38 +63,68 @@ async fn unzip(
     file: &ObjectMeta,
     limit: u64,
 ) -> Result<ChunkStream, UnpackError> {
-    let reader = BufReader::with_capacity(Arc::clone(store), file, ZIP_READ_BUFFER_BYTES);
-    let options = ZipOptions {
+    let open = || BufReader::with_capacity(Arc::clone(store), file, ZIP_READ_BUFFER_BYTES).compat();
+    // Only async_zip's newer reader limits the size of the archive's directory. But it cannot parse a Zip64 field with
+    // only one size, which Info-ZIP writes if a file of 4 GiB or more compresses to less than 4 GiB.
+    match ZipArchiveReader::open_with_options(open(), zip_limits()).await {
+        Ok(_) | Err(ZipError::BinaryParseError(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    #[expect(deprecated, reason = "only this reader parses every Zip64 field")]
+    let archive = async_zip::base::read::seek::ZipFileReader::new(open()).await?;
+    let entries = archive.file().entries().iter().enumerate();
+    let files: Vec<_> = entries.filter(|(_, entry)| is_regular_zip_entry(entry)).collect();
+    let [(index, entry)] = files[..] else { return Err(UnpackError::NotOneFile(files.len())) };
+    if entry.uncompressed_size() > limit {
+        return Err(UnpackError::TooLarge(limit));
+    }
+    let checksum = entry.crc32();
+    Ok(read_in_chunks(archive.into_entry(index).await?, move |reader| {
+        if reader.compute_hash() == checksum {
+            Ok(())
+        } else {
+            Err(ZipError::CRC32CheckError.into())
+        }
+    }))
+}
+
+fn zip_limits() -> ZipOptions {
+    ZipOptions {
         max_uncompressed_size_per_file: u64::MAX,
         max_compressed_size_per_file: u64::MAX,
         // Some tools pad an archive.
         validate_eor_is_eoa: false,
         ..ZipOptions::untrusted()
-    };
-    let archive = ZipArchiveReader::open_with_options(reader.compat(), options).await?;
-    let entries = archive.cdrs().iter().enumerate();
-    let files: Vec<_> = entries.filter(|(_, entry)| is_regular_zip_entry(entry)).collect();
-    let [(index, entry)] = files[..] else { return Err(UnpackError::NotOneFile(files.len())) };
-    if entry.uncompressed_size()? > limit {
-        return Err(UnpackError::TooLarge(limit));
     }
-    Ok(read_in_chunks(archive.file_oneshot(index).await?))
+}
+
+/// Whether the local file header at the start of a zip archive has the encryption flag (APPNOTE.TXT, section 4.4.4).
+fn is_zip_encrypted(header: &[u8]) -> bool {
+    const FLAGS_OFFSET: usize = 6;
+    header.get(FLAGS_OFFSET).is_some_and(|flags| flags & 1 == 1)
 }
 
 /// Whether the zip `entry` is an ordinary file, as opposed to a directory or macOS Finder metadata.
-fn is_regular_zip_entry(entry: &CDR) -> bool {
-    let name = entry.insecure_file_name.as_bytes();
+fn is_regular_zip_entry(entry: &StoredZipEntry) -> bool {
+    let name = entry.filename().as_bytes();
     !name.ends_with(b"/") && !name.starts_with(b"__MACOSX/")
 }
 
-fn read_in_chunks(reader: impl AsyncRead + Unpin + Send + 'static) -> ChunkStream {
-    let chunks = stream::try_unfold(reader, |mut reader| async move {
+/// Streams `reader` to its end, and then calls `verify`.
+fn read_in_chunks<R: AsyncRead + Unpin + Send + 'static>(
+    reader: R,
+    verify: impl Fn(&mut R) -> Result<(), UnpackError> + Copy + Send + 'static,
+) -> ChunkStream {
+    let chunks = stream::try_unfold(reader, move |mut reader| async move {
         let mut chunk = vec![0; CHUNK_BYTES];
         let length = reader.read(&mut chunk).await?;
+        if length == 0 {
+            return verify(&mut reader).map(|()| None);
+        }
         // Writers buffer many chunks and count their length, not their capacity.
         chunk.truncate(length);
         chunk.shrink_to_fit();
-        Ok((length > 0).then(|| (chunk.into(), reader)))
+        Ok(Some((chunk.into(), reader)))
     });
     chunks.boxed()
 }
@@ -186,6 +220,27 @@ mod tests {
             file[middle] ^= 0x10;
             assert!(unpack(file, u64::MAX).await.is_err());
         }
+    }
+
+    /// Created with `printf snapshot >db && zip -X -fz zip64.zip db`. `-fz` forces the format of large files.
+    #[tokio::test]
+    async fn a_zip64_field_with_only_the_uncompressed_size_is_read() {
+        let file = include_bytes!("testdata/zip64.zip").to_vec();
+        assert_eq!(unpack(file, 100).await.expect("the data"), b"snapshot");
+    }
+
+    /// Created with `zip -X -P secret encrypted.zip db`.
+    #[tokio::test]
+    async fn an_encrypted_zip_archive_is_not_reported_as_corrupt() {
+        let file = include_bytes!("testdata/encrypted.zip").to_vec();
+        assert!(matches!(unpack(file, 100).await, Err(UnpackError::Unsupported(_))));
+    }
+
+    #[tokio::test]
+    async fn a_padded_zip_archive_is_read() {
+        let mut file = zip(&["db"], b"snapshot", Compression::Deflate).await;
+        file.resize(10_240, 0);
+        assert_eq!(unpack(file, 100).await.expect("the data"), b"snapshot");
     }
 
     #[tokio::test]
