@@ -19,7 +19,7 @@ use crate::{
     api::{EtcdClusterStatus, MemberStatus},
     execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
-    plan::{Action, Plan, Waiting, audit::audit, plan, precondition_for_restore_shutdown},
+    plan::{Action, Plan, Waiting, audit::audit, plan},
     report,
 };
 
@@ -186,9 +186,8 @@ impl ReconcileRound<'_> {
             return Ok(ActionOutcome::Nothing);
         }
         let (executor, observed) = (self.executor(), &observation.observed);
-        let asked = plan.precondition_for_stopping_pods(self.desired, observed);
-        let asked = asked.into_iter().chain(precondition_for_restore_shutdown(plan, observed));
-        if executor.check_preconditions(asked, Instant::now(), observed).await?.is_err() {
+        let preconditions = plan.shutdown_preconditions(self.desired, observed);
+        if executor.check_preconditions(preconditions, Instant::now(), observed).await?.is_err() {
             return Ok(ActionOutcome::Nothing);
         }
         if let Some(step) = &plan.seeding {

@@ -92,7 +92,7 @@ impl Executor<'_> {
             unowned: &observed.strangers,
             is_latest: OnceCell::new(),
         };
-        if self.apply_drifted_objects(plan, is_draining, live, &membership).await? {
+        if self.apply_drifted_objects(plan, observed, live, &membership).await? {
             self.memory.record_objects_in_sync(self.cluster, fingerprint);
         }
         Ok(())
@@ -130,13 +130,13 @@ impl Executor<'_> {
     async fn apply_drifted_objects(
         &self,
         plan: &Plan,
-        is_draining: bool,
+        observed: &Observed,
         live: &LiveObjects,
         membership: &MemberListProvenance<'_>,
     ) -> Result<bool, WriteFailed> {
         let desired = self.desired;
         let (mut as_is, mut refused) = (true, None);
-        let client_service = if is_draining {
+        let client_service = if must_select_by_serving_label(observed) {
             services::client_service_without_draining_pods
         } else {
             services::client_service
@@ -169,6 +169,10 @@ impl Executor<'_> {
             let deletes_pvcs = desired.retention == RetentionPolicy::Delete;
             if self.is_claim_template_too_small(plan, live) || deletes_pvcs {
                 self.create_missing_pvcs(plan, live, membership).await?;
+            }
+            // On a slow API server, the writes above take seconds.
+            if self.is_shutdown_unsafe(plan, observed).await {
+                return refused.map_or(Ok(false), Err);
             }
             as_is &= self.apply_stateful_set(replicas, plan, live, membership).await?;
         }

@@ -16,7 +16,7 @@ use super::{DeferReason, Executor, WriteFailed, new_write_error};
 use crate::{
     k8s::object::NamespacedResource,
     observe::{Observed, VolumeReachability, approved_removals, lookup_volume_reachability},
-    plan::{DataLoss, Precondition},
+    plan::{DataLoss, Plan, Precondition},
     resources::FIELD_MANAGER,
 };
 
@@ -49,8 +49,9 @@ impl Executor<'_> {
                     self.check_voters_see_leader(observed_at, leaving, observed).await
                 }
                 KeepsVolume(ordinal) => {
-                    require(self.has_intact_pvc(ordinal, observed).await, "the PVC")
+                    require(self.has_intact_pvc(ordinal, observed).await?, "the PVC")
                 }
+                OthersKeepVolumes(id) => self.check_remaining_pvcs(id, observed).await,
                 LacksClaim(ordinal) => {
                     require(self.lacks_usable_pvc(ordinal, observed).await?, "the PVC")
                 }
@@ -66,6 +67,12 @@ impl Executor<'_> {
             }
         }
         Ok(Ok(()))
+    }
+
+    /// Whether `plan` must not stop the pods after all, because a PVC was deleted since its preconditions were checked.
+    pub(super) async fn is_shutdown_unsafe(&self, plan: &Plan, observed: &Observed) -> bool {
+        plan.shutdown_preconditions(self.desired, observed).contains(&Precondition::MayStop)
+            && self.check_all_pvcs_intact(observed).await.is_err()
     }
 
     /// Before a scale-down, checks that the spec is unchanged and that the remaining members have their PVCs.
@@ -133,7 +140,7 @@ impl Executor<'_> {
             // A PVC without the operator's label is missing from the list, so get it by name.
             let keeps = match (seen, live) {
                 (Some(seen), Some(live)) => has_uid_and_is_not_terminating(live, &seen.uid),
-                _ => self.has_intact_pvc(ordinal, observed).await,
+                _ => self.has_intact_pvc(ordinal, observed).await.unwrap_or(false),
             };
             if !keeps {
                 return Err(DeferReason::Stale("the PVC"));
@@ -237,11 +244,13 @@ impl Executor<'_> {
     }
 
     /// Whether the member's observed PVC still exists and is not being deleted, so that its data outlives the pod.
-    async fn has_intact_pvc(&self, ordinal: u32, observed: &Observed) -> bool {
-        let Some(seen) = observed.claims.get(&ordinal) else { return true };
-        let claims = self.namespaced_api::<PersistentVolumeClaim>();
-        let live = claims.get_opt(&self.desired.identity.pvc_name(ordinal)).await;
-        live.ok().flatten().is_some_and(|live| has_uid_and_is_not_terminating(&live, &seen.uid))
+    async fn has_intact_pvc(&self, ordinal: u32, observed: &Observed) -> Result<bool, WriteFailed> {
+        let Some(seen) = observed.claims.get(&ordinal) else { return Ok(true) };
+        let name = self.desired.identity.pvc_name(ordinal);
+        let live = self.namespaced_api::<PersistentVolumeClaim>().get_opt(&name).await;
+        let live =
+            live.map_err(|source| new_write_error("read", "PersistentVolumeClaim", name, source))?;
+        Ok(live.is_some_and(|live| has_uid_and_is_not_terminating(&live, &seen.uid)))
     }
 
     /// Whether the member's PVC is missing, terminating or unbound, according to the API server.

@@ -51,10 +51,7 @@ pub use precondition::Precondition;
 pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
 pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;
-pub(crate) use restore::{
-    abort::is_restore_being_aborted,
-    in_place::{precondition_for_restore_shutdown, restored_cluster_id},
-};
+pub(crate) use restore::{abort::is_restore_being_aborted, in_place::restored_cluster_id};
 pub(crate) use rules::is_rolling_restart;
 pub use rules::rule_names;
 pub(crate) use storage::{

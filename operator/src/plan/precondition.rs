@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::{Action, DataLoss, Plan, RemovalReason, RestartReason};
+use super::{Action, DataLoss, Plan, RemovalReason, RestartReason, Waiting};
 use crate::{
     observe::{ClaimView, Observed},
     validate::Desired,
@@ -33,6 +33,8 @@ pub enum Precondition {
     MayStop,
     /// The user still requests an in-place restore of this cluster.
     MakesRoom,
+    /// The managed members, except the one with this ID, still have their PVCs.
+    OthersKeepVolumes(u64),
 }
 
 impl fmt::Display for Precondition {
@@ -52,11 +54,25 @@ impl fmt::Display for Precondition {
             Self::MayBeMade(_) => f.write_str("Kubernetes would admit the member's new pod"),
             Self::MayStop => f.write_str("no member's PVC is being deleted"),
             Self::MakesRoom => f.write_str("the in-place restore is still requested"),
+            Self::OthersKeepVolumes(_) => f.write_str("no other member's PVC is being deleted"),
         }
     }
 }
 
 impl Plan {
+    /// Returns all preconditions for scaling the StatefulSet to 0, if the plan does that.
+    pub(crate) fn shutdown_preconditions(
+        &self,
+        desired: &Desired,
+        observed: &Observed,
+    ) -> Vec<Precondition> {
+        let general = self.precondition_for_stopping_pods(desired, observed);
+        let stops_for_restore = self.replicas == Some(0)
+            && matches!(self.waiting, Some(Waiting::Restoring { .. }))
+            && (observed.stateful_set_replicas() > 0 || observed.membership.is_quorum_confirmed());
+        general.into_iter().chain(stops_for_restore.then_some(Precondition::MayStop)).collect()
+    }
+
     /// Returns the precondition for stopping all pods at once, if the plan does that.
     #[must_use]
     pub fn precondition_for_stopping_pods(
@@ -78,17 +94,13 @@ impl Action {
     pub fn preconditions(&self, observed: &Observed) -> Vec<Precondition> {
         let all = match self {
             Self::RemoveMember { ordinal, id, why } => {
-                let cause = match why {
-                    RemovalReason::ScaleDown | RemovalReason::VolumeOutdated => {
-                        Some(Precondition::IsTooMany(*id))
-                    }
-                    RemovalReason::DataLost(loss) => Some(Precondition::IsLost(*ordinal, *loss)),
-                    _ => None,
-                };
-                vec![cause, Some(Precondition::OthersAnswer(*ordinal))]
+                removal_preconditions(*ordinal, *id, *why, observed)
             }
             Self::AddLearner { .. } => preconditions_for_adding_learner(observed),
-            Self::RemoveOther { id, .. } => vec![Some(Precondition::IsDismissed(*id))],
+            Self::RemoveOther { id, .. } => vec![
+                Some(Precondition::OthersKeepVolumes(*id)),
+                Some(Precondition::IsDismissed(*id)),
+            ],
             Self::Defragment { ordinal, .. } => vec![Some(Precondition::OthersAnswer(*ordinal))],
             Self::RestartPod { ordinal, why, .. } => {
                 restart_preconditions(*ordinal, *why, observed)
@@ -97,6 +109,38 @@ impl Action {
         };
         all.into_iter().flatten().collect()
     }
+}
+
+fn removal_preconditions(
+    ordinal: u32,
+    id: u64,
+    why: RemovalReason,
+    observed: &Observed,
+) -> Vec<Option<Precondition>> {
+    let cause = match why {
+        RemovalReason::ScaleDown | RemovalReason::VolumeOutdated => {
+            Some(Precondition::IsTooMany(id))
+        }
+        RemovalReason::DataLost(loss) => Some(Precondition::IsLost(ordinal, loss)),
+        _ => None,
+    };
+    // After a move to external members, the volume remains as a fallback copy.
+    let must_keep_volume = why == RemovalReason::ScaleDown
+        && !observed.others.urls.is_empty()
+        && is_pvc_intact(observed, ordinal);
+    // Unlike other members with a data loss, this one still serves a full copy.
+    let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLoss::VolumeGoing);
+    vec![
+        must_keep_volume.then_some(Precondition::KeepsVolume(ordinal)),
+        cause,
+        runs_on_deleted_pvc.then_some(Precondition::OthersKeepVolumes(id)),
+        Some(Precondition::OthersAnswer(ordinal)),
+    ]
+}
+
+/// Whether the cache shows a PVC that is not being deleted. Otherwise the planner has already allowed for its loss.
+fn is_pvc_intact(observed: &Observed, ordinal: u32) -> bool {
+    observed.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
 }
 
 /// Returns the preconditions for adding a learner.
@@ -125,9 +169,7 @@ fn restart_preconditions(
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     let is_volume_gone = why == RestartReason::VolumeGone;
-    // If the PVC was already terminating, the planner has decided that the repair loses no data.
-    let is_pvc_intact = observed.claims.get(&ordinal).is_some_and(|claim| !claim.terminating);
-    let relies_on_pvc = is_outdated || (is_pvc_intact && !is_volume_gone);
+    let relies_on_pvc = is_outdated || (is_pvc_intact(observed, ordinal) && !is_volume_gone);
     vec![
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),

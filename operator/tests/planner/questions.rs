@@ -1,6 +1,6 @@
 //! Tests for the preconditions that the operator rechecks just before it executes an action.
 
-use operator::plan::{Action, Precondition, RestartReason, plan};
+use operator::plan::{Action, DataLoss, Precondition, RemovalReason, RestartReason, plan};
 
 use crate::sketch::{NOW, read};
 
@@ -49,4 +49,23 @@ fn a_repair_restart_rechecks_the_pvc_unless_the_planner_saw_its_deletion() {
         assert_eq!(restart.preconditions(&intact).last(), Some(&check), "{why:?}");
         assert!(!restart.preconditions(&terminating).contains(&check), "{why:?}");
     }
+}
+
+#[test]
+fn removing_a_member_that_still_has_the_data_rechecks_the_other_pvcs() {
+    let (_, observed) = read("want 1 on 3.5.21 bootstrapped\ndemo-0 leader\ndemo-1 voter");
+    let why = RemovalReason::DataLost(DataLoss::VolumeGoing);
+    let external = Action::RemoveOther { id: 7, name: "old-0".into() };
+    for removal in [Action::RemoveMember { ordinal: 1, id: 7, why }, external] {
+        let preconditions = removal.preconditions(&observed);
+        assert!(preconditions.contains(&Precondition::OthersKeepVolumes(7)), "{removal:?}");
+    }
+}
+
+#[test]
+fn a_scale_down_to_external_members_rechecks_the_pvc_of_the_leaving_member() {
+    let (_, mut observed) = read("want 0 on 3.5.21 bootstrapped\ndemo-0 leader\ndemo-1 voter");
+    observed.others.urls.insert("http://old-0:2379".into());
+    let removal = Action::RemoveMember { ordinal: 1, id: 7, why: RemovalReason::ScaleDown };
+    assert!(removal.preconditions(&observed).contains(&Precondition::KeepsVolume(1)));
 }

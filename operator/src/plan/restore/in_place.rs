@@ -23,7 +23,7 @@ use crate::{
         has_member_0_been_restored,
     },
     plan::{
-        Action, Plan, Precondition, Waiting, first_pod_problem,
+        Action, Plan, Waiting, first_pod_problem,
         membership::deleted_claim,
         pod_rejection_wait_reason,
         pods::fence,
@@ -136,18 +136,6 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     let config = Some(recover::config_from_status(desired, observed))
         .filter(|it| is_retry && !it.is_empty());
     Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
-}
-
-/// If `plan` stops a working cluster for an in-place restore, returns the precondition to check first.
-///
-/// Stopping a pod whose PVC is being deleted would destroy its data. The cache may not show the deletion yet, so
-/// [`Precondition::MayStop`] asks the API server.
-pub(crate) fn precondition_for_restore_shutdown(
-    plan: &Plan,
-    observed: &Observed,
-) -> Option<Precondition> {
-    let stops = plan.replicas == Some(0) && matches!(plan.waiting, Some(Waiting::Restoring { .. }));
-    (stops && observed.membership.is_quorum_confirmed()).then_some(Precondition::MayStop)
 }
 
 /// Pods that take longer than this to stop are reported as a fault.
