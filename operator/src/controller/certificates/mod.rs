@@ -121,6 +121,7 @@ async fn reconcile_certs_unless_cached(
         hash_certificate_inputs(cluster, context, desired, (users, &accepted, secrets));
     if let Some(known) = context.memory.cached_certificates(cluster, fingerprint)
         && !desired.paused
+        && !is_initial_ca_bundle_missing(context, desired, &known)
     {
         return Ok(known);
     }
@@ -161,6 +162,18 @@ async fn reconcile_certs_unless_cached(
         context.memory.set_certificate_cache_ttl(cluster, Duration::from_secs(seconds));
     }
     Ok(found)
+}
+
+/// Whether the CA bundle ConfigMap is missing before a pod template names it, as during the bootstrap. From then on,
+/// [`hash_certificate_inputs`] detects a deletion.
+fn is_initial_ca_bundle_missing(
+    context: &ReconcileContext,
+    desired: &Desired,
+    cached: &Certificates,
+) -> bool {
+    let (stores, identity) = (&context.stores, &desired.identity);
+    cached.accepted.as_ref().is_some_and(|name| !stores.has_config_map(name, &identity.namespace))
+        && stores.pod_template_ca_bundle_name(identity).is_none()
 }
 
 /// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
