@@ -40,6 +40,8 @@ pub(super) struct SpecGenerator {
     rows: Vec<FieldPathAndInputs>,
     /// Whether all nodes are tainted, so that the spec must keep a toleration.
     needs_toleration: bool,
+    /// Whether the scenario has deleted the cluster and created it again.
+    was_recreated: bool,
 }
 
 impl SpecGenerator {
@@ -48,8 +50,14 @@ impl SpecGenerator {
         let fields = INPUT_TABLE.fields.iter();
         let rows = fields.filter(|(_, it)| random.random_bool(it.probability())).collect();
         let valid = json!({"storage": {"size": "1Gi"}});
-        let mut spec =
-            Self { valid, mistake: None, previous: Value::Null, rows, needs_toleration: false };
+        let mut spec = Self {
+            valid,
+            mistake: None,
+            previous: Value::Null,
+            rows,
+            needs_toleration: false,
+            was_recreated: false,
+        };
         for path in ["size", "version", "storage.retentionPolicy"] {
             let field = INPUT_TABLE.fields_under(path).take(1).collect();
             spec.try_set_fields(field, WhenSettable::FirstCreation, random);
@@ -207,14 +215,16 @@ impl SpecGenerator {
     }
 
     /// Returns a patch that undoes the edits that would keep the cluster from converging. It removes any deliberately
-    /// invalid value, scales a cluster of size 0 back up, and reverts any request to shrink the volumes.
+    /// invalid value, and scales a cluster of size 0 back up. A recreated cluster gets the largest volume size, because
+    /// the operator does not shrink the volumes that it adopts.
     pub(super) fn remove_convergence_blockers(&mut self) -> Option<YamlFlowMapping> {
         self.edit_and_build_patch(|spec| {
             if spec.cluster_size() == 0 {
                 spec.valid["size"] = json!(3);
             }
             let is_edited = spec.rows.iter().any(|it| it.0 == "storage.size");
-            let sizes = INPUT_TABLE.fields.get("storage.size").filter(|_| is_edited);
+            let sizes =
+                INPUT_TABLE.fields.get("storage.size").filter(|_| is_edited && spec.was_recreated);
             if let Some(largest) = sizes.and_then(|it| it.valid.last()) {
                 spec.valid["storage"]["size"] = largest.clone();
             }
@@ -226,6 +236,7 @@ impl SpecGenerator {
     /// If `may_restore` is true and the spec has a backup store, randomly adds settings to restore from that store.
     pub(super) fn prepare_recreation(&mut self, may_restore: bool, random: &mut SmallRng) {
         self.mistake = None;
+        self.was_recreated = true;
         json_path::remove(&mut self.valid, "bootstrap");
         let may_restore = may_restore && self.has_field("backup.store");
         let rows = INPUT_TABLE.fields.iter().filter(|_| may_restore);
