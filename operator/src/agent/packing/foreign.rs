@@ -13,7 +13,7 @@ use async_zip::{
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, StreamExt, TryStreamExt, future::ready, stream};
 use object_store::{ObjectMeta, ObjectStore, buffered::BufReader};
-use tokio_util::compat::TokioAsyncReadCompatExt;
+use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 
 use super::{
     DecryptionKeys,
@@ -64,12 +64,7 @@ async fn unzip(
     limit: u64,
 ) -> Result<ChunkStream, UnpackError> {
     let open = || BufReader::with_capacity(Arc::clone(store), file, ZIP_READ_BUFFER_BYTES).compat();
-    // Only async_zip's newer reader limits the size of the archive's directory. But it cannot parse a Zip64 field with
-    // only one size, which Info-ZIP writes if a file of 4 GiB or more compresses to less than 4 GiB.
-    match ZipArchiveReader::open_with_options(open(), zip_limits()).await {
-        Ok(_) | Err(ZipError::BinaryParseError(_)) => {}
-        Err(error) => return Err(error.into()),
-    }
+    check_zip_directory_size(open).await?;
     #[expect(deprecated, reason = "only this reader parses every Zip64 field")]
     let archive = async_zip::base::read::seek::ZipFileReader::new(open()).await?;
     let entries = archive.file().entries().iter().enumerate();
@@ -88,13 +83,31 @@ async fn unzip(
     }))
 }
 
-fn zip_limits() -> ZipOptions {
-    ZipOptions {
+/// Rejects an archive with an oversized directory. Only async_zip's newer reader has such limits.
+///
+/// That reader cannot unpack every archive. It fails to parse a Zip64 field with only one size, which Info-ZIP writes
+/// if a file of 4 GiB or more compresses to less than 4 GiB.
+async fn check_zip_directory_size(open: impl Fn() -> Compat<BufReader>) -> Result<(), ZipError> {
+    let limits = || ZipOptions {
         max_uncompressed_size_per_file: u64::MAX,
         max_compressed_size_per_file: u64::MAX,
         // Some tools pad an archive.
         validate_eor_is_eoa: false,
         ..ZipOptions::untrusted()
+    };
+    match ZipArchiveReader::open_with_options(open(), limits()).await {
+        Err(ZipError::BinaryParseError(_)) => {}
+        result => return result.map(drop),
+    }
+    // Confirm that the reader had already checked the number of entries when it failed.
+    match ZipArchiveReader::open_with_options(
+        open(),
+        ZipOptions { max_cd_num_files: 0, ..limits() },
+    )
+    .await
+    {
+        Err(ZipError::NumFilesAboveMax(_)) => Ok(()),
+        result => result.map(drop),
     }
 }
 
@@ -227,6 +240,20 @@ mod tests {
     async fn a_zip64_field_with_only_the_uncompressed_size_is_read() {
         let file = include_bytes!("testdata/zip64.zip").to_vec();
         assert_eq!(unpack(file, 100).await.expect("the data"), b"snapshot");
+    }
+
+    #[tokio::test]
+    async fn a_zip64_end_record_with_a_huge_entry_count_is_rejected() {
+        let mut file = include_bytes!("testdata/zip64.zip").to_vec();
+        let find =
+            |signature: &[u8]| file.windows(4).position(|it| it == signature).expect("a record");
+        let (zip64_end, end) = (find(b"PK\x06\x06"), find(b"PK\x05\x06"));
+        // Each end record has two entry counts.
+        file[zip64_end + 24..zip64_end + 40].fill(0xff);
+        file[end + 8..end + 12].fill(0xff);
+        assert!(unpack(file.clone(), 100).await.is_err());
+        file[zip64_end] = 0;
+        assert!(unpack(file, 100).await.is_err(), "with a damaged signature");
     }
 
     /// Created with `zip -X -P secret encrypted.zip db`.
