@@ -225,11 +225,13 @@ impl ScenarioRun<'_> {
                  does not do";
             return Some(DeadEnd(why.to_owned()));
         }
-        let mut lasting = observed.pods.iter().filter(|pod| !pod.volume_going);
+        let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
         if reason == "MemberUnhealthy"
             && !has_external_copy
             && self.needs_manual_snapshot(resource)
-            && !lasting.any(|pod| self.user.pod_has_etcd_data(pod))
+            && oracles.is_damaged
+            && copies().next().is_some()
+            && copies().all(|pod| pod.volume_going)
         {
             let why = "only deleted PVCs hold the data, and the status asks for a manual snapshot";
             return Some(DeadEnd(why.to_owned()));
