@@ -172,6 +172,9 @@ impl Executor<'_> {
             }
             // On a slow API server, the writes above take seconds.
             if self.is_shutdown_unsafe(plan, observed).await {
+                tracing::debug!(
+                    "not stopping the members, because a PVC was deleted or cannot be read"
+                );
                 return refused.map_or(Ok(false), Err);
             }
             as_is &= self.apply_stateful_set(replicas, plan, live, membership).await?;

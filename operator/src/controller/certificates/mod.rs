@@ -153,15 +153,28 @@ async fn reconcile_certs_unless_cached(
     let lasts = lasts.map_or(Duration::MAX, |left| left.try_into().unwrap_or_default());
     let settled = stability != CertStability::Unsettled;
     context.memory.cache_certificates(cluster, fingerprint, settled, lasts, &found);
-    let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
-    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { users.len() } else { 0 };
-    if stability == CertStability::Lasting && secrets.count >= expected {
-        context.memory.set_certificate_cache_ttl(cluster, WATCHED_CERTS_RECHECK_INTERVAL);
-    } else if !settled && expected > MAX_SECRETS_FOR_FAST_RETRY {
-        let seconds = u64::try_from(expected).unwrap_or(u64::MAX);
-        context.memory.set_certificate_cache_ttl(cluster, Duration::from_secs(seconds));
+    if let Some(ttl) = extended_cache_ttl(desired, stability, users.len(), secrets) {
+        context.memory.set_certificate_cache_ttl(cluster, ttl);
     }
     Ok(found)
+}
+
+/// Returns how long to cache the certificates, if that is longer than the default.
+fn extended_cache_ttl(
+    desired: &Desired,
+    stability: CertStability,
+    user_count: usize,
+    secrets: SecretsDigest,
+) -> Option<Duration> {
+    let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
+    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { user_count } else { 0 };
+    match stability {
+        CertStability::Lasting if secrets.count >= expected => Some(WATCHED_CERTS_RECHECK_INTERVAL),
+        CertStability::Unsettled if expected > MAX_SECRETS_FOR_FAST_RETRY => {
+            Some(Duration::from_secs(u64::try_from(expected).unwrap_or(u64::MAX)))
+        }
+        _ => None,
+    }
 }
 
 /// Whether the CA bundle ConfigMap is missing before a pod template names it, as during the bootstrap. From then on,
