@@ -238,13 +238,13 @@ mod tests {
     /// Created with `printf snapshot >db && zip -X -fz zip64.zip db`. `-fz` forces the format of large files.
     #[tokio::test]
     async fn a_zip64_field_with_only_the_uncompressed_size_is_read() {
-        let file = include_bytes!("testdata/zip64.zip").to_vec();
+        let file = include_bytes!("../../../tests/zip/zip64.zip").to_vec();
         assert_eq!(unpack(file, 100).await.expect("the data"), b"snapshot");
     }
 
     #[tokio::test]
     async fn a_zip64_end_record_with_a_huge_entry_count_is_rejected() {
-        let mut file = include_bytes!("testdata/zip64.zip").to_vec();
+        let mut file = include_bytes!("../../../tests/zip/zip64.zip").to_vec();
         let find =
             |signature: &[u8]| file.windows(4).position(|it| it == signature).expect("a record");
         let (zip64_end, end) = (find(b"PK\x06\x06"), find(b"PK\x05\x06"));
@@ -259,7 +259,7 @@ mod tests {
     /// Created with `zip -X -P secret encrypted.zip db`.
     #[tokio::test]
     async fn an_encrypted_zip_archive_is_not_reported_as_corrupt() {
-        let file = include_bytes!("testdata/encrypted.zip").to_vec();
+        let file = include_bytes!("../../../tests/zip/encrypted.zip").to_vec();
         assert!(matches!(unpack(file, 100).await, Err(UnpackError::Unsupported(_))));
     }
 
