@@ -45,7 +45,7 @@ pub(crate) fn before_restore_annotation_value(source: &RestoreSource) -> String 
 pub(crate) struct BeforeRestoreAnnotation<'a> {
     /// ID of the etcd cluster whose data the restore replaces.
     pub(crate) cluster_id: &'a str,
-    /// What is restored: the name of a backup, or a point in time such as `@latest`.
+    /// The restore target: the name of a backup, or a point in time such as `@latest`.
     pub(crate) target: &'a str,
 }
 
