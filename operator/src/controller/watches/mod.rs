@@ -49,7 +49,7 @@ use source::{
     CacheRequirement, WatchEvents, is_denied, paged_watcher_config, skip_unparsable_object,
     watch_events, watch_events_and_errors,
 };
-use triggers::{ReconcileTriggers, needs_reconcile, owning_cluster};
+use triggers::{ReconcileTriggers, backup_needs_reconcile, needs_reconcile, owning_cluster};
 
 pub(crate) const MANAGED_BY_SELECTOR: &str = "app.kubernetes.io/managed-by=etcd-operator";
 
@@ -156,7 +156,8 @@ pub(super) fn watch_backups(
                 policy.enforce_on_backup(backup);
                 trim::trim_finished_backup(backup);
             });
-            let was_running = writer.apply(&event).filter(|it| !is_finished(it));
+            let before = writer.apply(&event);
+            let was_running = before.as_deref().filter(|it| !is_finished(it));
             let has_ended = !matches!(&event, Event::Apply(backup) if !is_finished(backup));
             if let Some(backup) = was_running.filter(|_| has_ended) {
                 let cluster =
@@ -166,7 +167,8 @@ pub(super) fn watch_backups(
                 }
                 queue.request(&cluster, Priority::Background);
             }
-            ready(if matches!(event, Event::Delete(_)) { None } else { into_object(event) })
+            let after = if matches!(event, Event::Delete(_)) { None } else { into_object(event) };
+            ready(after.filter(|after| before.is_none_or(|it| backup_needs_reconcile(&it, after))))
         });
     BackupWatches { backups: backups.boxed(), store, pods: pods.boxed(), pod_store }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use kube::{Resource, ResourceExt, runtime::watcher::Event};
 
 use crate::{
-    api::{DesiredStateVersion, EtcdCluster},
+    api::{DesiredStateVersion, EtcdBackup, EtcdCluster},
     cluster::identity::ClusterKey,
     controller::queue::{Priority, WorkQueue},
     resources::backup::agent_pod::BACKUP_SOURCE_CLUSTER_LABEL,
@@ -74,4 +74,49 @@ pub(super) fn needs_reconcile(before: &EtcdCluster, after: &EtcdCluster) -> bool
         || before.annotations() != after.annotations()
         || before.labels() != after.labels()
         || before.shard_lease() != after.shard_lease()
+}
+
+/// Whether a change of an EtcdBackup needs a reconcile. A change of only `status.message` or `status.reason` does not,
+/// because two operators can disagree on why a backup waits. A waiting backup is requeued on a timer.
+pub(super) fn backup_needs_reconcile(before: &EtcdBackup, after: &EtcdBackup) -> bool {
+    let without_wait_reason = |backup: &EtcdBackup| {
+        let mut backup = backup.clone();
+        backup.metadata.resource_version = None;
+        if let Some(status) = &mut backup.status {
+            status.message = None;
+            status.reason = None;
+        }
+        backup
+    };
+    without_wait_reason(before) != without_wait_reason(after)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn backup(version: &str, status: &Value) -> EtcdBackup {
+        serde_json::from_value(json!({
+            "apiVersion": "etcd.etcd.io/v1alpha1",
+            "kind": "EtcdBackup",
+            "metadata": {"name": "nightly", "resourceVersion": version},
+            "spec": {"clusterRef": {"name": "demo"}},
+            "status": status,
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn a_backup_is_reconciled_unless_only_its_wait_reason_changed() {
+        let before = backup("1", &json!({"reason": "NotStarted", "message": "a"}));
+        let triggers = |status: Value| backup_needs_reconcile(&before, &backup("2", &status));
+        assert!(!triggers(json!({"reason": "NoHealthyMember", "message": "b"})));
+        assert!(triggers(json!({"attempts": 1})));
+        assert!(triggers(json!({"phase": "Completed"})));
+        let mut edited = before.clone();
+        edited.metadata.generation = Some(2);
+        assert!(backup_needs_reconcile(&before, &edited));
+    }
 }
