@@ -338,13 +338,53 @@ pub(crate) fn cert_manager_certificate(
 /// Renders the ConfigMap with the CAs that members trust. It is immutable, so no kubelet can have a stale version.
 pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificates) -> Value {
     let name = desired.identity.ca_bundle_name(&active.ca_bundle_hash());
+    named_ca_bundle_config_map(desired, &name, &ca_bundle_data(active))
+}
+
+pub(crate) fn named_ca_bundle_config_map(
+    desired: &Desired,
+    name: &str,
+    data: &CaBundleData,
+) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": metadata_excluded_from_velero(desired, &name),
+        "metadata": metadata_excluded_from_velero(desired, name),
         "immutable": true,
-        "data": {CA_BUNDLE_KEY: active.accepted.concat(), PEER_CA_BUNDLE_KEY: active.peers_accepted.concat()},
+        "data": data,
     })
+}
+
+/// The `data` of a CA bundle ConfigMap.
+pub(crate) type CaBundleData = BTreeMap<String, String>;
+/// CA bundles by ConfigMap name.
+pub(crate) type CaBundles = BTreeMap<String, CaBundleData>;
+
+/// The TLS Secret entry with copies of the previous CA bundles that pods still mount.
+const PREVIOUS_CA_BUNDLES_KEY: &str = "previous-ca-bundles.json";
+
+pub(crate) fn ca_bundle_data(active: &ActiveCertificates) -> CaBundleData {
+    BTreeMap::from([
+        (CA_BUNDLE_KEY.to_owned(), active.accepted.concat()),
+        (PEER_CA_BUNDLE_KEY.to_owned(), active.peers_accepted.concat()),
+    ])
+}
+
+/// Reads the previous CA bundles from the TLS Secret. Returns `None` if the entry is missing or damaged.
+pub(crate) fn read_previous_ca_bundles(secret: &Secret) -> Option<CaBundles> {
+    serde_json::from_slice(secret_bytes(secret, PREVIOUS_CA_BUNDLES_KEY)?).ok()
+}
+
+/// Adds `bundles` to the `rendered` TLS Secret, replacing those in the `live` Secret.
+pub(crate) fn store_previous_ca_bundles(
+    rendered: &mut Value,
+    bundles: &CaBundles,
+    live: Option<&Secret>,
+) {
+    if !bundles.is_empty() || live.and_then(read_previous_ca_bundles).is_some() {
+        let bytes = ByteString(json!(bundles).to_string().into_bytes());
+        rendered["data"][PREVIOUS_CA_BUNDLES_KEY] = json!(bytes);
+    }
 }
 
 /// Whether the CA `bundle` works with the `active` certificates. It must contain the CA of the operator's client
@@ -409,6 +449,22 @@ mod tests {
         let data = data.map(|(name, bytes)| (name.to_owned(), ByteString(bytes.to_vec())));
         read_external_certificate(&Secret { data: Some(data.into()), ..Secret::default() })
             .expect("a certificate")
+    }
+
+    #[test]
+    fn previous_ca_bundles_are_stored_and_cleared() {
+        let store = |bundles: &CaBundles, live: Option<&Secret>| -> Secret {
+            let mut rendered = json!(Secret::default());
+            store_previous_ca_bundles(&mut rendered, bundles, live);
+            serde_json::from_value(rendered).expect("a Secret")
+        };
+        let data = CaBundleData::from([(CA_BUNDLE_KEY.to_owned(), "pem\n".to_owned())]);
+        let bundles = CaBundles::from([("demo-ca-1".to_owned(), data)]);
+        let (live, empty) = (store(&bundles, None), CaBundles::new());
+        assert_eq!(read_previous_ca_bundles(&live), Some(bundles));
+        assert_eq!(read_previous_ca_bundles(&store(&empty, None)), None);
+        let cleared = store(&empty, Some(&live));
+        assert_eq!(read_previous_ca_bundles(&cleared), Some(empty));
     }
 
     fn check_certificate(certificate: &ExternalCertificate) -> Result<(), String> {

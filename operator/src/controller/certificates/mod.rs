@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use tracing::info;
 
@@ -289,7 +289,7 @@ impl CertificateReconciler<'_> {
         let tls = match (&self.desired.tls, &before) {
             (Some(tls), _) => tls,
             (None, Some(before)) => {
-                return self.keep_certs_while_disabling_tls(before, &copy).await;
+                return self.keep_certs_while_disabling_tls(before, &copy, kept.as_ref()).await;
             }
             (None, None) => &SETTINGS_WHILE_DISABLING_TLS,
         };
@@ -315,9 +315,10 @@ impl CertificateReconciler<'_> {
         let next = self.next_certificates(before.as_ref(), &target, policy).await?;
         let is_unchanged = before.as_ref() == Some(&next) && joined == copy;
         let settled = is_unchanged && target.members_know && problem.is_none() && !is_awaited;
-        let are_known = target.members_know && before.is_some();
-        let useless =
-            if are_known { BTreeSet::new() } else { self.unusable_trust_bundles(&next).await? };
+        let useless = match target.members_know && before.is_some() {
+            true => BTreeSet::new(),
+            false => self.unusable_trust_bundles(&next, kept.as_ref()).await?,
+        };
         let mut certificates = self.build_certificates(&next, &joined, problem, useless)?;
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
@@ -325,15 +326,13 @@ impl CertificateReconciler<'_> {
             state.note =
                 self.join.ca_rotation_and_trust_warnings(&joined, &next, &target).or(advice);
         }
-        self.join.block_restarts_after_ca_loss(
-            &mut certificates,
-            &joined_cas,
-            &identity.ca_secret_name(),
-        );
+        let ca_secret = identity.ca_secret_name();
+        self.join.block_restarts_after_ca_loss(&mut certificates, &joined_cas, &ca_secret);
         if !is_unchanged {
             let name = certificates.client.as_ref().map(TlsClient::server_name).unwrap_or_default();
             let mut target = render::active_certificates_secret(self.desired, &next, name);
             join_secret::store_credentials(&mut target, &joined, kept.as_ref());
+            self.retain_mounted_trust_bundles(&mut target, &next, kept.as_ref());
             self.create_or_update(kept.as_ref(), target).await?;
             info!(namespace = identity.namespace, cluster = identity.name, "certificates changed");
         }
@@ -411,9 +410,10 @@ impl CertificateReconciler<'_> {
         &self,
         in_use: &ActiveCertificates,
         joined: &JoinCredentials,
+        tls_secret: Option<&Secret>,
     ) -> Result<(Certificates, CertStability), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
-        let useless = self.unusable_trust_bundles(in_use).await?;
+        let useless = self.unusable_trust_bundles(in_use, tls_secret).await?;
         let is_settled = useless.is_empty();
         let mut certificates = self.build_certificates(in_use, joined, None, useless)?;
         // Peer TLS stays on until the external members have left.
@@ -497,14 +497,15 @@ impl CertificateReconciler<'_> {
     }
 
     /// Checks the CA bundle ConfigMap of each running member, and returns the names of the unusable ones. A bundle is
-    /// unusable if it is missing or cannot verify the certificates `in_use`.
+    /// unusable if it cannot verify the certificates `in_use`, or is missing and cannot be recreated.
     async fn unusable_trust_bundles(
         &self,
         in_use: &ActiveCertificates,
+        tls_secret: Option<&Secret>,
     ) -> Result<BTreeSet<String>, CertificateError> {
         let mut useless = BTreeSet::new();
         for name in self.accepted {
-            let list = self.get_object_owned_by_cluster::<ConfigMap>(name).await?;
+            let list = self.get_or_recreate_trust_bundle(name, in_use, tls_secret).await?;
             if list.is_none_or(|list| !render::contains_active_cas(&list, in_use)) {
                 useless.insert(name.clone());
             }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Resource, ResourceExt};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{CertificateError, CertificateReconciler};
 use crate::{
@@ -72,6 +72,48 @@ impl CertificateReconciler<'_> {
             self.create_or_update::<ConfigMap>(None, bundle).await?;
         }
         Ok(())
+    }
+
+    /// Gets the CA bundle ConfigMap `name`. Recreates it if it was deleted and its content is known.
+    pub(super) async fn get_or_recreate_trust_bundle(
+        &self,
+        name: &str,
+        in_use: &ActiveCertificates,
+        tls_secret: Option<&Secret>,
+    ) -> Result<Option<ConfigMap>, CertificateError> {
+        if let Some(found) = self.get_object_owned_by_cluster::<ConfigMap>(name).await? {
+            return Ok(Some(found));
+        }
+        let mut known = self.stored_trust_bundles(tls_secret);
+        known.insert(self.trust_bundle_name(in_use), render::ca_bundle_data(in_use));
+        let Some(data) = known.remove(name) else { return Ok(None) };
+        let bundle = render::named_ca_bundle_config_map(self.desired, name, &data);
+        self.create_or_update::<ConfigMap>(None, bundle).await?;
+        Ok(Some(ConfigMap { data: Some(data), ..ConfigMap::default() }))
+    }
+
+    /// Copies the previous CA bundles that a pod or the pod template mounts into the `rendered` TLS Secret. They must
+    /// remain recoverable, because the rollout of `next` may wait for a maintenance window.
+    pub(super) fn retain_mounted_trust_bundles(
+        &self,
+        rendered: &mut Value,
+        next: &ActiveCertificates,
+        live: Option<&Secret>,
+    ) {
+        let template = self.context.stores.pod_template_ca_bundle_name(&self.desired.identity);
+        let mut bundles = self.stored_trust_bundles(live);
+        bundles.remove(&self.trust_bundle_name(next));
+        bundles.retain(|name, _| self.accepted.contains(name) || template.as_ref() == Some(name));
+        render::store_previous_ca_bundles(rendered, &bundles, live);
+    }
+
+    /// Returns the active and the previous CA bundles in the TLS Secret.
+    fn stored_trust_bundles(&self, tls_secret: Option<&Secret>) -> render::CaBundles {
+        let mut bundles = tls_secret.and_then(render::read_previous_ca_bundles).unwrap_or_default();
+        if let Some(active) = tls_secret.and_then(render::read_active_certificates) {
+            bundles.insert(self.trust_bundle_name(&active), render::ca_bundle_data(&active));
+        }
+        bundles
     }
 
     /// Writes the Secret with a user's client certificate, and returns whether it changed.
