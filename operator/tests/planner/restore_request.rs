@@ -98,6 +98,37 @@ fn future_restore_target_is_rejected_permanently() {
 }
 
 #[test]
+fn future_revision_is_rejected_without_the_database_of_the_leader() {
+    let is_rejected = |revision, lag: u64| {
+        let to = Some(RestoreTarget::Revision(revision));
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, to, PreRestoreBackup::Done);
+        let database = cluster.observed.databases.remove(&0).expect("a database");
+        cluster.observed.databases = [(1, database)].into();
+        for report in cluster.observed.reports.values_mut().flatten() {
+            (report.raft_index, report.applied_index) = (200 + lag, 200);
+        }
+        cluster.reconcile(0);
+        cluster.restore_phase() == Some(RestorePhase::Rejected)
+    };
+    assert_eq!((is_rejected(100, 0), is_rejected(101, 0)), (false, true));
+    assert_eq!((is_rejected(105, 5), is_rejected(106, 5)), (false, true));
+}
+
+#[test]
+fn future_target_is_rejected_while_the_source_is_unusable() {
+    let phase = |value: &str| {
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);
+        cluster.restore_view_mut().source = Err("there is no backup store".into());
+        cluster.observed.restore_request.as_mut().expect("a request").value = value.into();
+        cluster.reconcile(0);
+        cluster.restore_phase()
+    };
+    assert_eq!(phase("c/@100"), Some(RestorePhase::Pending));
+    assert_eq!(phase("c/@101"), Some(RestorePhase::Rejected));
+    assert_eq!(phase("c/@2999-01-01T00:00:00Z"), Some(RestorePhase::Rejected));
+}
+
+#[test]
 fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
     let replicas = |fixed_after| {
         let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);

@@ -94,6 +94,17 @@ pub struct RestoreRequest {
 }
 
 impl Observed {
+    /// Returns the revision or time to restore. Reads the annotation if the source is unusable, because a future target
+    /// may have passed by the time the user fixes the source.
+    pub(crate) fn restore_target(&self) -> Option<RestoreTarget> {
+        if let Ok(source) = &self.restore.as_ref()?.source {
+            return source.to;
+        }
+        let value = &self.restore_request.as_ref()?.value;
+        let parsed = parse_restore_annotation(value, self.status.cluster_id.as_deref()?)?.ok()?;
+        parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX)?.parse().ok()
+    }
+
     /// Whether the restore source is unknown only because of a transient API error.
     pub(crate) fn is_restore_source_unknown(&self) -> bool {
         let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());

@@ -93,31 +93,42 @@ fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
 }
 
 fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
-    match observed.restore.as_ref()?.source.as_ref().ok()?.to? {
+    match observed.restore_target()? {
         RestoreTarget::Time(time) => (time > now).then(|| {
             format!("target time {time} was in the future. Check the time zone in the request")
         }),
         RestoreTarget::Revision(revision) => {
-            // A follower may lag behind the revision that the user has read from the leader.
-            let leader = observed.leader()?;
-            let mut databases = observed.databases.iter();
-            let (_, database) = databases.find(|(ordinal, _)| {
-                observed.report_by_ordinal(**ordinal).is_some_and(|it| it.member_id == leader)
-            })?;
+            let current = revision_upper_bound(observed)?;
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let reason = observed.restore_request.as_ref()?.backup_reason;
             let may_be_stored = observed.status.recoveries > 0
                 && reason != Some(BackupWaitReason::RestoreSourceUnusable);
-            let is_future = revision > database.revision && !may_be_stored;
+            let is_future = revision > current && !may_be_stored;
             is_future.then(|| {
                 format!(
                     "the requested revision did not exist yet, as the cluster had only reached \
-                     revision {}",
-                    database.revision
+                     revision {current}"
                 )
             })
         }
     }
+}
+
+/// Returns the highest revision that the cluster can have reached. Uses a follower's database if the leader is external
+/// or does not respond. `None` if no managed member responds.
+fn revision_upper_bound(observed: &Observed) -> Option<i64> {
+    let leader = observed.leader();
+    let members = observed.databases.iter().filter_map(|(ordinal, database)| {
+        Some((observed.report_by_ordinal(*ordinal)?, database.revision))
+    });
+    let (report, revision) =
+        members.max_by_key(|(report, revision)| (Some(report.member_id) == leader, *revision))?;
+    if Some(report.member_id) == leader {
+        return Some(revision);
+    }
+    // A follower may lag behind the revision that the user has read. Each Raft entry adds at most one revision.
+    let committed = observed.all_reports().map(|it| it.raft_index).max()?;
+    Some(revision.saturating_add_unsigned(committed.saturating_sub(report.applied_index)))
 }
 
 fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
