@@ -83,6 +83,30 @@ fn the_member_without_a_usable_claim_is_removed_and_not_the_highest_ordinal() {
 }
 
 #[test]
+fn the_last_durable_copy_is_kept_while_the_only_voter_stops_on_a_deleted_claim() {
+    let deleted_again = ClaimView { terminating: true, ..pending_claim() };
+    for copy in ["demo-1 learner", "demo-1 learner started", "claim 1"] {
+        for claim in [None, Some(pending_claim()), Some(deleted_again.clone())] {
+            let (desired, mut observed) = read(&format!(
+                "want 1 on 3.5.21 bootstrapped\n demo-0 leader terminating\n {copy}"
+            ));
+            observed.claims.remove(&0);
+            observed.claims.extend(claim.map(|claim| (0, claim)));
+            assert_eq!(audited_action(&desired, &observed), None, "{copy}");
+        }
+    }
+}
+
+#[test]
+fn a_former_members_volume_is_retained_if_no_voter_has_an_intact_claim() {
+    let (desired, mut observed) =
+        read("want 1 on 3.5.21 bootstrapped\n demo-0 leader\n claim 0 gone\n claim 1");
+    observed.claims.get_mut(&1).expect("a claim").data_of = "c/11/u/3.5.21".parse().ok();
+    let action = audited_action(&desired, &observed);
+    assert!(matches!(action, Some(Action::KeepVolume { ordinal: 1, .. })), "{action:?}");
+}
+
+#[test]
 fn a_cluster_is_not_ready_while_a_member_with_a_deleted_claim_waits_for_its_replacement() {
     let (desired, mut observed) = read(THREE_MEMBERS);
     observed.status = planned_status(&desired, &observed);

@@ -55,6 +55,17 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_voter_to_replace(cluster).is_some()
 }
 
+/// Whether every voter's PVC was deleted, so that only a learner or a former member can have a durable copy of the data.
+/// Ignores the state of the pods, because a voter in a terminating pod can still commit a membership change.
+pub(super) fn are_all_voter_pvcs_deleted(cluster: &Cluster<'_>) -> bool {
+    let observed = cluster.observed;
+    cluster.external_voters().next().is_none()
+        && cluster.voters().all(|(ordinal, member)| {
+            observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
+                || has_lost_its_volume(observed, ordinal, member)
+        })
+}
+
 /// Whether a learner beyond the desired size is needed to replace a voter whose PVC was deleted. The cluster may have
 /// one extra member per such voter.
 pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool {

@@ -36,6 +36,7 @@ pub(in crate::plan) fn reconcile_learners(cluster: &Cluster<'_>, now: Timestamp)
     for (ordinal, member) in cluster.learners() {
         let is_needed = ordinal < desired.size
             || evacuate::needs_replacement_learner(cluster)
+            || evacuate::are_all_voter_pvcs_deleted(cluster)
             || replace_volumes::needs_spare_member(cluster, now);
         if !is_needed {
             return remove_learner(ordinal, member, RemovalReason::ScaleDown);

@@ -181,10 +181,17 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
             }
     });
     let Some((&ordinal, claim)) = stale else { return RuleOutcome::Settled };
+    let may_be_last_copy = evacuate::are_all_voter_pvcs_deleted(cluster);
+    // Without a healthy quorum, no new member needs the ordinal, and the user may have to restore from this PVC.
+    if may_be_last_copy && !cluster.gate.has_quorum() {
+        return RuleOutcome::Settled;
+    }
     // An in-place restore without a safety backup leaves the only copy of the earlier data on the volume.
     let has_unsaved_data = claim.replaces.is_some() && claim.backed_up.is_none();
+    // Requires `data_of`, or else a learner that cannot join would leave a retained volume after each attempt.
+    let must_retain = has_unsaved_data || (may_be_last_copy && claim.data_of.is_some());
     // External members that now hold the data may be shut down or reinitialized at any time.
-    if (has_unsaved_data || !cluster.others.is_empty()) && claim.bound && claim.kept.is_none() {
+    if (must_retain || !cluster.others.is_empty()) && claim.bound && claim.kept.is_none() {
         return RuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
     RuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })
