@@ -193,6 +193,17 @@ fn deleting_a_pod_is_not_advised_if_no_other_copy_would_be_left() {
 }
 
 #[test]
+fn deleting_a_pod_is_advised_if_an_external_voter_has_the_data() {
+    let sketch = "want 1 on 3.5.21 bootstrapped
+                  guest
+                  other etcd0 leader
+                  demo-0 learner started old";
+    let (desired, observed) = with_lost_ca(sketch, &[0]);
+    let message = plan(&desired, &observed, NOW).waiting.expect("a reason").to_string();
+    assert!(message.contains("`kubectl delete pod demo-0 -n default`"), "{message}");
+}
+
+#[test]
 fn a_survivor_whose_pvc_is_deleted_during_its_recovery_is_replaced() {
     let (desired, mut observed) =
         read("want 3 on 3.5.21 bootstrapped\n demo-0 leader recovery-1 old\n recovered 1");

@@ -103,8 +103,8 @@ pub(in crate::plan) fn deleted_claim_advice(
     prepend_external_removal_step(&desired.identity, observed, advice)
 }
 
-/// Returns advice on how to save the data of a member whose PVC was deleted. If another volume or a backup also has the
-/// cluster's data, the advice adds a command to skip saving and delete the member's pod.
+/// Returns advice on how to save the data of a member whose PVC was deleted. If another volume, an external voter or a
+/// backup also has the cluster's data, the advice adds a command to skip saving and delete the member's pod.
 pub(in crate::plan) fn save_data_advice(
     desired: &Desired,
     observed: &Observed,
@@ -118,7 +118,11 @@ pub(in crate::plan) fn save_data_advice(
     };
     let latest = observed.backups.as_ref().and_then(|it| it.latest.as_ref());
     let has_backup = latest.is_some_and(|it| it.name.is_some());
-    if !has_backup && !observed.pods.keys().any(has_lasting_copy) {
+    // A response alone is not enough: the external member may have left the cluster.
+    let members = observed.membership.members().unwrap_or_default();
+    let is_voter = |id: u64| members.iter().any(|it| it.id == id && !it.learner);
+    let has_external_copy = observed.others.reports().any(|it| is_voter(it.member_id));
+    if !has_backup && !has_external_copy && !observed.pods.keys().any(has_lasting_copy) {
         return SAVE_DATA_FIRST_HINT.to_owned();
     }
     let member = desired.identity.member_name(ordinal);
