@@ -57,6 +57,7 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
     let running =
         containers.iter().filter_map(|it| it.state.as_ref()).any(|it| it.running.is_some());
     let restarts: i32 = containers.iter().map(|container| container.restart_count).sum();
+    let has_started = running || restarts > 0;
     let view = ObservedPod {
         name: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
@@ -67,9 +68,8 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
             .flatten()
             .and_then(|it| it.spec.as_ref()?.storage_class_name.clone()),
         volume_size: first_mounted_pvc(pod, claims).flatten().and_then(volume_size),
-        volume_going: first_mounted_pvc(pod, claims).is_some_and(|claim| {
-            claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some())
-        }),
+        volume_going: first_mounted_pvc(pod, claims)
+            .is_some_and(|claim| is_mounted_pvc_deleted(claim, has_started)),
         running,
         ready: conditions.iter().any(|it| it.type_ == "Ready" && it.status == "True"),
         deleting: pod.metadata.deletion_timestamp.is_some(),
@@ -79,6 +79,18 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
     // The kubelet reports a started container up to a second late, so keep the address unless the pod has terminated.
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     (view, status.pod_ip.filter(|_| !ended))
+}
+
+/// Whether a pod's PVC was deleted. `claim` is the PVC that now has its name. A pod cannot start on an unbound PVC, so
+/// an unbound PVC of a started pod has replaced the mounted one.
+fn is_mounted_pvc_deleted(
+    claim: Option<&core::PersistentVolumeClaim>,
+    has_pod_started: bool,
+) -> bool {
+    claim.is_none_or(|claim| {
+        let is_bound = claim.spec.as_ref().is_some_and(|it| it.volume_name.is_some());
+        claim.metadata.deletion_timestamp.is_some() || has_pod_started && !is_bound
+    })
 }
 
 fn memory_limit(pod: &core::Pod) -> Option<String> {
@@ -109,6 +121,15 @@ fn volume_size(claim: &core::PersistentVolumeClaim) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unbound_pvc_of_a_started_pod_replaces_a_deleted_one() {
+        let mut claim = core::PersistentVolumeClaim::default();
+        assert!(is_mounted_pvc_deleted(Some(&claim), true));
+        assert!(!is_mounted_pvc_deleted(Some(&claim), false));
+        claim.spec.get_or_insert_default().volume_name = Some("pv".to_owned());
+        assert!(!is_mounted_pvc_deleted(Some(&claim), true));
+    }
 
     #[test]
     fn pods_are_matched_by_name() {

@@ -130,9 +130,8 @@ impl ScenarioRun<'_> {
             if !keeps_members && observed.check_members_agree(resource.wanted).is_err() {
                 return Ok(run.classify_unmet_expectation(observed, resource));
             }
-            let needs_copy_by_hand = !run.has_completed_backup()
-                && observed.pods.iter().all(|pod| pod.volume_going)
-                && advice::mentions_manual_step(resource, "`etcdctl snapshot save`");
+            let needs_copy_by_hand = observed.pods.iter().all(|pod| pod.volume_going)
+                && run.needs_manual_snapshot(resource);
             let is_served = run.oracles.last_acked_write_sent_at() > Some(began)
                 && run.user.can_new_client_read().await;
             Ok(match (is_served, resource.condition_status("Available")) {
@@ -153,6 +152,12 @@ impl ScenarioRun<'_> {
             })
         })
         .await
+    }
+
+    /// Whether there is no backup, and the status asks the user to save a snapshot by hand.
+    fn needs_manual_snapshot(&self, resource: &ObservedCluster) -> bool {
+        !self.has_completed_backup()
+            && advice::mentions_manual_step(resource, "`etcdctl snapshot save`")
     }
 
     fn classify_unmet_expectation(
@@ -218,6 +223,17 @@ impl ScenarioRun<'_> {
         {
             let why = "the status asks the user to stop the external members by hand, which this test \
                  does not do";
+            return Some(DeadEnd(why.to_owned()));
+        }
+        let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
+        if reason == "MemberUnhealthy"
+            && !has_external_copy
+            && self.needs_manual_snapshot(resource)
+            && oracles.is_damaged
+            && copies().next().is_some()
+            && copies().all(|pod| pod.volume_going)
+        {
+            let why = "only deleted PVCs hold the data, and the status asks for a manual snapshot";
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
