@@ -122,6 +122,32 @@ fn no_quorum_recovery_while_external_members_may_serve() {
 }
 
 #[test]
+fn long_outage_advises_stopping_a_responding_external_member() {
+    for (role, outage, has_advice) in
+        [("voter", "30s", false), ("voter", "90s", true), ("learner", "90s", true)]
+    {
+        let (desired, mut observed) = read(&format!(
+            "want 3 on 3.5.21 bootstrapped
+             word c/1
+             demo-0 voter alone
+             demo-1 voter down
+             demo-2 voter down
+             other etcd0 {role}
+             membership unknown
+             unavailable {outage}"
+        ));
+        for answer in observed.others.answers.values_mut().flatten() {
+            answer.leader = None;
+        }
+        let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason");
+        assert_eq!(waiting.reason(), "MembershipUnknown");
+        let told = waiting.to_string();
+        assert_eq!(told.contains("stop the external members"), has_advice, "{told}");
+        assert!(!told.contains("recover-quorum"), "{told}");
+    }
+}
+
+#[test]
 fn scale_to_zero_with_external_members_waits_for_the_membership() {
     let leaves = "want 0 on 3.5.21 bootstrapped
                   replicas 3

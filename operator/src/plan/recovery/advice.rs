@@ -62,7 +62,7 @@ pub(in crate::plan) fn quorum_loss_advice(
         }
         return advice;
     }
-    if let Some(message) = responding_external_voter_advice(observed, loss) {
+    if let Some(message) = responding_external_member_advice(observed, loss) {
         return Advice { message, ..Advice::default() };
     }
     let waiting = unresponsive_voter_advice(&desired.identity, observed, loss, learner.is_some());
@@ -166,24 +166,28 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advic
     Some(Advice { message, ..Advice::default() })
 }
 
-/// Returns advice for the user if quorum is lost but an external voter still responds. That voter must be stopped
+/// Returns advice for the user if quorum is lost but an external member still responds. That member must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
-fn responding_external_voter_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
+fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
+    observed.others.reports().next()?;
     let is_our_voter = |report: &&MemberStatusResponse| {
         !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
     let answers = observed.others.answers.iter();
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
-    let (url, newest) = voters.max_by_key(|(_, report)| report.raft_index)?;
+    let newest = voters.max_by_key(|(_, report)| report.raft_index);
     let stop = "stop the external members permanently. Then check the status for the next command";
-    let up_to_date = loss.survivors.first().filter(|it| it.index >= newest.raft_index);
+    // A learner or a member of another cluster also blocks the recovery, but is no alternative to the survivor.
+    let newest_index = newest.map_or(0, |(_, report)| report.raft_index);
+    let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
              newest data. To avoid a split brain, first {stop}"
         ));
     }
+    let (url, _) = newest?;
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });

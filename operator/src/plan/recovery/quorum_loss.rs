@@ -109,14 +109,14 @@ impl QuorumLoss {
     ) {
         let name = member.name.clone();
         let id = parse_member_id(&member.id);
+        let report = id.and_then(|id| observed.report_by_id(id));
+        self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), id) else {
-            return match id.and_then(|id| observed.report_by_id(id)) {
+            return match report {
                 Some(_) => self.external += 1,
                 None => self.silent.push((name, "external".to_owned())),
             };
         };
-        let report = observed.report_by_id(id);
-        self.led += usize::from(report.is_some_and(|report| report.leader.is_some()));
         if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
             return self.lost.push((name, loss));
         }

@@ -67,10 +67,10 @@ pub(in crate::plan) fn plan(
     let loss = QuorumLoss::from_observed(desired, observed, now);
     let led = loss.led >= quorum_size(loss.voters);
     let elsewhere = running_external_members_advice(desired, observed);
-    let may_act = !led
-        && elsewhere.is_none()
-        && observed.others.reports().next().is_none()
-        && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
+    let needs_recovery =
+        !led && (loss.is_permanent() || is_outage_long_enough_for_recovery(observed, now));
+    let may_act =
+        needs_recovery && elsewhere.is_none() && observed.others.reports().next().is_none();
     let expected = next_recovery_approval_value(&observed.status);
     let is_given = desired.recovery_token == expected && !is_new_outage(observed);
     if let (true, Some(survivor)) = (may_act && is_given, loss.survivors.first()) {
@@ -86,7 +86,8 @@ pub(in crate::plan) fn plan(
     let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
-    let has_advice = may_act || elsewhere.is_some();
+    // If an external member blocks the recovery, the user must be told to stop it.
+    let has_advice = needs_recovery || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => deleted_claim_advice(desired, observed, survivor.ordinal, now),
         None => elsewhere.unwrap_or_else(|| {
