@@ -152,6 +152,29 @@ impl ClusterObjects {
         }
     }
 
+    /// Stops counting the copy of `member` if corrupt voters outvote it and its volume is retained. The hashes look
+    /// the same as if only `member` were corrupt, so the operator may replace it.
+    pub(super) fn exclude_outvoted_copy(
+        &self,
+        runtime: &SimRuntime,
+        placement: &mut DataPlacement,
+        member: u64,
+    ) {
+        let disks =
+            self.volumes.iter().filter_map(|it| runtime.persistent_volume_disk(object_name(it)));
+        let flipped = disks.filter(Disk::has_bit_flip);
+        let data = flipped.flat_map(|disk| disk.without_bit_flips().data_dir_summaries());
+        let corrupt: BTreeSet<u64> = data.map(|it| it.member).collect();
+        if !is_outvoted(placement, member, &corrupt) {
+            return;
+        }
+        let unretained =
+            self.claims_with_delete_policy(placement.volumes.iter().map(|it| it.claim.as_str()));
+        for volume in placement.volumes.iter_mut().filter(|it| !unretained.contains(&it.claim)) {
+            volume.data.retain(|data| data.member != member);
+        }
+    }
+
     fn inspect_volumes(&self, runtime: &SimRuntime) -> Vec<VolumeState> {
         // Until etcd raises an alarm, the operator cannot know that a database is corrupt.
         let has_alarm =
@@ -222,6 +245,14 @@ impl ClusterObjects {
     }
 }
 
+/// Whether `member` has the only intact copy, and most voters are `corrupt`. Before an alarm, corrupt copies still
+/// count as intact in `placement`.
+fn is_outvoted(placement: &DataPlacement, member: u64, corrupt: &BTreeSet<u64>) -> bool {
+    let Some(voters) = &placement.voters else { return false };
+    voters.intersection(corrupt).count() > voters.len() / 2
+        && placement.voters_with_data() == BTreeSet::from([member])
+}
+
 /// Whether the Raft log of `member` has diverged from the other members' logs. Such a member holds no valid copy of the
 /// cluster's data.
 ///
@@ -279,6 +310,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::destructive_call::example::data_placement;
+
+    #[test]
+    fn only_a_single_intact_voter_is_outvoted_by_a_corrupt_majority() {
+        let outvoted = |voters: u64, intact: &[u64], corrupt: &[u64]| {
+            let corrupt: BTreeSet<u64> = corrupt.iter().copied().collect();
+            is_outvoted(&data_placement(3, voters, intact), 1, &corrupt)
+        };
+        assert!(outvoted(3, &[1], &[2, 3]));
+        assert!(!outvoted(3, &[1, 2, 3], &[2, 3]), "there is no alarm yet");
+        assert!(!outvoted(2, &[1], &[2, 3]), "member 3 is not a voter");
+        assert!(!outvoted(5, &[1, 2], &[3, 4, 5]), "two intact members agree");
+    }
 
     #[test]
     fn member_objects_end_with_cluster_name_and_ordinal() {

@@ -121,7 +121,11 @@ impl CallRecorder {
                 (names.join(", "), CallEffect::DropsVolumes(claims), objects)
             }
         };
-        Some(self.new_record(format!("{} {what}", call.name), act, objects.data_placement(pods)))
+        let mut placement = objects.data_placement(pods);
+        if let CallEffect::RemovesMember(member) = act {
+            objects.exclude_outvoted_copy(pods, &mut placement, member);
+        }
+        Some(self.new_record(format!("{} {what}", call.name), act, placement))
     }
 
     fn new_record(

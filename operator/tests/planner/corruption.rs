@@ -99,18 +99,14 @@ fn voters_are_neither_added_nor_removed_during_an_inconclusive_alarm() {
 }
 
 #[test]
-fn the_volume_of_a_single_differing_member_is_retained_if_another_voter_is_newer() {
-    for (newest, is_retained) in [(2, true), (1, false)] {
+fn the_volume_of_a_single_differing_member_is_retained_whatever_its_age() {
+    for newest in [1, 2] {
         let (desired, mut observed) = with_followers(&["corrupt", ""]);
         for (ordinal, claim) in &mut observed.claims {
             let age = SignedDuration::from_hours(if *ordinal == newest { 1 } else { 2 });
             claim.created = Some(NOW - age);
         }
         let action = audited_action(&desired, &observed).expect("an action");
-        assert_eq!(
-            matches!(action, Action::KeepVolume { ordinal: 1, .. }),
-            is_retained,
-            "{action}"
-        );
+        assert!(matches!(action, Action::KeepVolume { ordinal: 1, .. }), "{action}");
     }
 }

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use operator::{
     etcd::Member,
-    observe::{Corruption, Membership, Observed},
+    observe::{Corruption, DroppedMemberDataRetention, Membership, Observed},
     plan::plan,
     resources::member_config,
 };
@@ -131,19 +131,30 @@ fn a_crash_loop_after_an_edit_of_the_spec_is_no_loss() {
     );
 }
 
+fn retain_corrupt_volumes(observed: &mut Observed) {
+    for (ordinal, claim) in &mut observed.claims {
+        if observed.corruption.is_member_corrupt(u64::from(*ordinal) + 0x10) {
+            claim.kept = Some(DroppedMemberDataRetention::Volume);
+        }
+    }
+}
+
 #[test]
 fn a_corrupt_leader_hands_over_before_it_is_removed() {
-    check(
-        "want 3 on 3.5.21 bootstrapped
-         demo-0 leader corrupt
-         demo-1 voter
-         demo-2 voter",
-        "3 pods, 3 configs, move leadership from member 0 to member 1",
-    );
-    third(
-        "demo-2 voter corrupt",
-        "3 pods, 3 configs, remove member 2 to replace it: its data differs from that of the other members",
-    );
+    for (leader, follower, expected) in [
+        ("corrupt", "", "move leadership from member 0 to member 1"),
+        ("", "corrupt", "remove member 2 to replace it"),
+    ] {
+        let (desired, mut observed) = read(&format!(
+            "want 3 on 3.5.21 bootstrapped
+             demo-0 leader {leader}
+             demo-1 voter
+             demo-2 voter {follower}"
+        ));
+        retain_corrupt_volumes(&mut observed);
+        let planned = print(&plan(&desired, &observed, NOW));
+        assert!(planned.contains(expected), "{planned}");
+    }
 }
 
 #[test]
@@ -186,6 +197,7 @@ fn a_name_in_an_alarm_is_never_believed() {
             report.errors = vec![format!("memberID:{} alarm:CORRUPT ", ids[1])];
         }
         observed.corruption = corruption;
+        retain_corrupt_volumes(&mut observed);
         let planned = print(&plan(&desired, &observed, NOW));
         assert!(planned.contains(expected), "{version}: {planned}");
     }

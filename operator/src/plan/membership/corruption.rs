@@ -48,17 +48,12 @@ fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
     cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
 }
 
-/// Retains the volumes of the members that differ from the majority, one per call, if corruption may have spread.
-/// These volumes may then hold the only intact data. Signs of that are several differing members, or a voter that
-/// joined after the differing one.
+/// Retains the volumes of the members that differ from the majority, one per call. They may hold the only intact data,
+/// because a corrupt leader sends its database to every new or lagging member.
 pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
-    let corrupt = corrupt_ordinals(cluster);
-    corrupt.iter().find_map(|&ordinal| {
+    corrupt_ordinals(cluster).into_iter().find_map(|ordinal| {
         let claim = cluster.observed.claims.get(&ordinal)?;
-        let may_be_intact = corrupt.len() > 1
-            || cluster.voters().any(|(other, _)| cluster.observed.has_joined_after(other, ordinal));
-        (may_be_intact && claim.bound && claim.kept.is_none())
-            .then(|| recover::retain_volume(ordinal, claim))
+        (claim.bound && claim.kept.is_none()).then(|| recover::retain_volume(ordinal, claim))
     })
 }
 
