@@ -3,6 +3,7 @@
 //!
 //! Invariants: when the user provides a new certificate, members keep the old one until the new one passes validation.
 
+mod cache;
 mod cert_manager;
 mod external;
 mod join;
@@ -12,18 +13,17 @@ mod rotation;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
     time::Duration,
 };
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, ResourceExt};
+use kube::Api;
 use tracing::info;
 
-use super::{ReconcileContext, ReconcileFailed, watches::SecretsDigest};
+use super::{ReconcileContext, ReconcileFailed};
 use crate::{
-    api::{DesiredStateVersion, EtcdCluster, EtcdUser, PeerConnections, TlsMode},
+    api::{EtcdCluster, EtcdUser, PeerConnections, TlsMode},
     cluster::{
         desired::{Desired, DesiredTls},
         identity::ClusterIdentity,
@@ -35,34 +35,11 @@ use crate::{
         ExternalCaPolicy, ExternalCertificate, JoinCredentials, TlsClient, TlsError,
     },
 };
+use cache::{
+    CertStability, can_skip_certificate_polling, extended_cache_ttl, hash_certificate_inputs,
+    is_initial_ca_bundle_missing,
+};
 use join::JoinSettings;
-
-/// Interval between certificate reconciles while no renewal is due and a watch reports every change to the Secrets.
-const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
-/// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
-const SECRETS_PER_CLUSTER: usize = 3;
-
-/// If a cluster has more TLS Secrets than this, the delay between retries of its certificate reconcile is one second
-/// per Secret. This limits the load on the API server, because each retry reads every Secret.
-const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
-
-/// How soon the certificates need another reconcile.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum CertStability {
-    /// A rotation is in progress, or there is a problem.
-    Unsettled,
-    /// The certificates are up to date, but must be polled. Either a rotation step is due soon, or they depend on a
-    /// Secret that the operator does not watch.
-    Settled,
-    /// The certificates need no check for [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of their Secrets changes.
-    Lasting,
-}
-
-impl CertStability {
-    fn from_settled(is_settled: bool) -> Self {
-        if is_settled { Self::Settled } else { Self::Unsettled }
-    }
-}
 
 /// TLS settings for a cluster that is switching TLS off, and so has none in its spec. Members need certificates until
 /// the switch is complete. These settings are used to recreate the TLS Secret if it is deleted meanwhile.
@@ -157,55 +134,6 @@ async fn reconcile_certs_unless_cached(
         context.memory.set_certificate_cache_ttl(cluster, ttl);
     }
     Ok(found)
-}
-
-/// Returns how long to cache the certificates, if that is longer than the default.
-fn extended_cache_ttl(
-    desired: &Desired,
-    stability: CertStability,
-    user_count: usize,
-    secrets: SecretsDigest,
-) -> Option<Duration> {
-    let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
-    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { user_count } else { 0 };
-    match stability {
-        CertStability::Lasting if secrets.count >= expected => Some(WATCHED_CERTS_RECHECK_INTERVAL),
-        CertStability::Unsettled if expected > MAX_SECRETS_FOR_FAST_RETRY => {
-            Some(Duration::from_secs(u64::try_from(expected).unwrap_or(u64::MAX)))
-        }
-        _ => None,
-    }
-}
-
-/// Whether the CA bundle ConfigMap is missing before a pod template names it, as during the bootstrap. From then on,
-/// [`hash_certificate_inputs`] detects a deletion.
-fn is_initial_ca_bundle_missing(
-    context: &ReconcileContext,
-    desired: &Desired,
-    cached: &Certificates,
-) -> bool {
-    let (stores, identity) = (&context.stores, &desired.identity);
-    cached.accepted.as_ref().is_some_and(|name| !stores.has_config_map(name, &identity.namespace))
-        && stores.pod_template_ca_bundle_name(identity).is_none()
-}
-
-/// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
-fn hash_certificate_inputs(
-    cluster: &EtcdCluster,
-    context: &ReconcileContext,
-    desired: &Desired,
-    (users, ca_bundle_names, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
-) -> u64 {
-    let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
-    let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
-    (DesiredStateVersion::from_cluster(cluster), &identity.domain, ca_bundle_names, uids, secrets)
-        .hash(&mut hasher);
-    // Another operator instance may have advanced the rotation.
-    let bundle = context.stores.pod_template_ca_bundle_name(identity);
-    let exists =
-        bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
-    (bundle, exists, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
-    hasher.finish()
 }
 
 enum CertificateError {
@@ -545,19 +473,6 @@ impl CertificateReconciler<'_> {
         let damaged = || format!("the CA Secret {} is damaged", identity.ca_secret_name());
         next.or(known).ok_or_else(|| CertificateError::Refused(damaged()))
     }
-}
-
-/// Whether the next certificate reconcile can wait for [`WATCHED_CERTS_RECHECK_INTERVAL`]. True if the operator issues
-/// every certificate itself, and no rotation step is due within that interval.
-fn can_skip_certificate_polling(
-    active: &ActiveCertificates,
-    target: &DesiredCertificates<'_>,
-    policy: ExternalCaPolicy,
-) -> bool {
-    let Ok(now) = target.now.checked_add(WATCHED_CERTS_RECHECK_INTERVAL) else { return false };
-    let later = DesiredCertificates { now, ..*target };
-    target.own.is_none()
-        && active.next_rotation_step_with_policy(&later, policy).is_ok_and(|next| next == *active)
 }
 
 /// Reads a cluster's current certificates without changing anything. Returns `None` if they do not exist yet.

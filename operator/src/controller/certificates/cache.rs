@@ -1,0 +1,107 @@
+//! Decides how long the result of a certificate reconcile stays valid.
+
+use std::{
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use kube::ResourceExt;
+
+use super::join::JoinSettings;
+use crate::{
+    api::{DesiredStateVersion, EtcdCluster, EtcdUser},
+    cluster::desired::Desired,
+    controller::{ReconcileContext, watches::SecretsDigest},
+    tls::{ActiveCertificates, Certificates, DesiredCertificates, ExternalCaPolicy},
+};
+
+/// Interval between certificate reconciles while no renewal is due and a watch reports every change to the Secrets.
+const WATCHED_CERTS_RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
+/// TLS Secrets per cluster, excluding those of EtcdUsers: one each for the CAs, the members and the clients.
+const SECRETS_PER_CLUSTER: usize = 3;
+
+/// If a cluster has more TLS Secrets than this, the delay between retries of its certificate reconcile is one second
+/// per Secret. This limits the load on the API server, because each retry reads every Secret.
+const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
+
+/// How soon the certificates need another reconcile.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CertStability {
+    /// A rotation is in progress, or there is a problem.
+    Unsettled,
+    /// The certificates are up to date, but must be polled. Either a rotation step is due soon, or they depend on a
+    /// Secret that the operator does not watch.
+    Settled,
+    /// The certificates need no check for [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of their Secrets changes.
+    Lasting,
+}
+
+impl CertStability {
+    pub(super) fn from_settled(is_settled: bool) -> Self {
+        if is_settled { Self::Settled } else { Self::Unsettled }
+    }
+}
+
+/// Returns how long to cache the certificates, if that is longer than the default.
+pub(super) fn extended_cache_ttl(
+    desired: &Desired,
+    stability: CertStability,
+    user_count: usize,
+    secrets: SecretsDigest,
+) -> Option<Duration> {
+    let has_user_secrets = desired.tls.as_ref().is_some_and(|it| it.client_certificates);
+    let expected = SECRETS_PER_CLUSTER + if has_user_secrets { user_count } else { 0 };
+    match stability {
+        CertStability::Lasting if secrets.count >= expected => Some(WATCHED_CERTS_RECHECK_INTERVAL),
+        CertStability::Unsettled if expected > MAX_SECRETS_FOR_FAST_RETRY => {
+            Some(Duration::from_secs(u64::try_from(expected).unwrap_or(u64::MAX)))
+        }
+        _ => None,
+    }
+}
+
+/// Whether the CA bundle ConfigMap is missing before a pod template names it, as during the bootstrap. From then on,
+/// [`hash_certificate_inputs`] detects a deletion.
+pub(super) fn is_initial_ca_bundle_missing(
+    context: &ReconcileContext,
+    desired: &Desired,
+    cached: &Certificates,
+) -> bool {
+    let (stores, identity) = (&context.stores, &desired.identity);
+    cached.accepted.as_ref().is_some_and(|name| !stores.has_config_map(name, &identity.namespace))
+        && stores.pod_template_ca_bundle_name(identity).is_none()
+}
+
+/// Hashes the inputs of the certificate reconcile. A different hash invalidates the cached certificates.
+pub(super) fn hash_certificate_inputs(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+    desired: &Desired,
+    (users, ca_bundle_names, secrets): (&[Arc<EtcdUser>], &BTreeSet<String>, SecretsDigest),
+) -> u64 {
+    let (mut hasher, identity) = (DefaultHasher::new(), &desired.identity);
+    let uids: Vec<_> = users.iter().map(|user| user.uid()).collect();
+    (DesiredStateVersion::from_cluster(cluster), &identity.domain, ca_bundle_names, uids, secrets)
+        .hash(&mut hasher);
+    // Another operator instance may have advanced the rotation.
+    let bundle = context.stores.pod_template_ca_bundle_name(identity);
+    let exists =
+        bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
+    (bundle, exists, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Whether the next certificate reconcile can wait for [`WATCHED_CERTS_RECHECK_INTERVAL`]. True if the operator issues
+/// every certificate itself, and no rotation step is due within that interval.
+pub(super) fn can_skip_certificate_polling(
+    active: &ActiveCertificates,
+    target: &DesiredCertificates<'_>,
+    policy: ExternalCaPolicy,
+) -> bool {
+    let Ok(now) = target.now.checked_add(WATCHED_CERTS_RECHECK_INTERVAL) else { return false };
+    let later = DesiredCertificates { now, ..*target };
+    target.own.is_none()
+        && active.next_rotation_step_with_policy(&later, policy).is_ok_and(|next| next == *active)
+}
