@@ -24,7 +24,7 @@ const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1)
 
 impl Observed {
     /// Whether member `ordinal` joined after member `other`, judging by the age of their PVCs.
-    pub(crate) fn has_joined_after(&self, ordinal: u32, other: u32) -> bool {
+    fn has_joined_after(&self, ordinal: u32, other: u32) -> bool {
         let created = |ordinal| self.claims.get(&ordinal)?.created;
         let times = created(ordinal).zip(created(other));
         times.is_some_and(|(own, other)| own.duration_since(other) > INITIAL_PVC_CREATION_PERIOD)

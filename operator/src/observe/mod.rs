@@ -467,6 +467,11 @@ impl Observed {
         self.status.members.iter().find(|member| member.id == id)
     }
 
+    /// Whether the PVC with this ordinal exists and is not being deleted.
+    pub(crate) fn is_pvc_intact(&self, ordinal: u32) -> bool {
+        self.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
+    }
+
     /// Returns the external members listed in `status.members`, whether or not they currently respond.
     pub fn recorded_external_members(
         &self,

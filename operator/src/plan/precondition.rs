@@ -127,7 +127,7 @@ fn removal_preconditions(
     // After a move to external members, the volume remains as a fallback copy.
     let must_keep_volume = why == RemovalReason::ScaleDown
         && !observed.others.urls.is_empty()
-        && is_pvc_intact(observed, ordinal);
+        && observed.is_pvc_intact(ordinal);
     // Unlike other members with a data loss, this one still serves a full copy.
     let runs_on_deleted_pvc = why == RemovalReason::DataLost(DataLoss::VolumeGoing);
     vec![
@@ -136,11 +136,6 @@ fn removal_preconditions(
         runs_on_deleted_pvc.then_some(Precondition::OthersKeepVolumes(id)),
         Some(Precondition::OthersAnswer(ordinal)),
     ]
-}
-
-/// Whether the cache shows a PVC that is not being deleted. Otherwise the planner has already allowed for its loss.
-fn is_pvc_intact(observed: &Observed, ordinal: u32) -> bool {
-    observed.claims.get(&ordinal).is_some_and(|claim| !claim.terminating)
 }
 
 /// Returns the preconditions for adding a learner.
@@ -169,7 +164,7 @@ fn restart_preconditions(
     let runs = pod.filter(|pod| pod.running && !is_needed);
     let serves = is_outdated && pod.is_some_and(|pod| pod.ready);
     let is_volume_gone = why == RestartReason::VolumeGone;
-    let relies_on_pvc = is_outdated || (is_pvc_intact(observed, ordinal) && !is_volume_gone);
+    let relies_on_pvc = is_outdated || (observed.is_pvc_intact(ordinal) && !is_volume_gone);
     vec![
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),

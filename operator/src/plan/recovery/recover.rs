@@ -199,9 +199,7 @@ fn restart_with_force_new_cluster(
 fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
-        let claim = observed.claims.get(ordinal);
-        let keeps_its_volume = claim.is_some_and(|claim| !claim.terminating);
-        **ordinal != survivor && pod.joined && !pod.terminating && keeps_its_volume
+        **ordinal != survivor && pod.joined && !pod.terminating && observed.is_pvc_intact(**ordinal)
     })?;
     restart_pod_action(observed, *ordinal, RestartReason::EarlierMember)
 }
