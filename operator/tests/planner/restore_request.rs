@@ -115,6 +115,19 @@ fn future_revision_is_rejected_without_the_database_of_the_leader() {
 }
 
 #[test]
+fn revision_is_rejected_while_only_external_members_serve() {
+    let sketch = "want 1 on 3.5.21 bootstrapped
+                  guest
+                  other etcd0 leader
+                  demo-0 learner";
+    let to = Some(RestoreTarget::Revision(101));
+    let mut cluster = RestoreFixture::new(sketch, to, PreRestoreBackup::Done);
+    cluster.observed.databases.clear();
+    cluster.reconcile(0);
+    assert_eq!(cluster.restore_phase(), Some(RestorePhase::Rejected));
+}
+
+#[test]
 fn future_target_is_rejected_while_the_source_is_unusable() {
     let phase = |value: &str| {
         let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);

@@ -59,6 +59,10 @@ pub(crate) fn rejection_message(
         Some(outage) if serves || has_outage_ended(observed, outage) => {
             "the request was valid only during an outage that has now ended".to_owned()
         }
+        _ if is_target_revision_unverifiable(observed) => {
+            "only external members were running, so the operator could not check the revision"
+                .to_owned()
+        }
         _ if serves => {
             reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
         }
@@ -92,6 +96,15 @@ fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
         .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
 }
 
+/// Whether the target is a revision, and only external members serve. Their revision is unknown, so a mistyped target
+/// could become valid while the request waits.
+fn is_target_revision_unverifiable(observed: &Observed) -> bool {
+    matches!(observed.restore_target(), Some(RestoreTarget::Revision(_)))
+        && observed.databases.is_empty()
+        && observed.membership.is_quorum_confirmed()
+        && observed.others.reports().next().is_some()
+}
+
 fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
     match observed.restore_target()? {
         RestoreTarget::Time(time) => (time > now).then(|| {
@@ -106,7 +119,7 @@ fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<Str
             let is_future = revision > current && !may_be_stored;
             is_future.then(|| {
                 format!(
-                    "the requested revision did not exist yet, as the cluster had only reached \
+                    "the requested revision did not exist yet, as the cluster had reached at most \
                      revision {current}"
                 )
             })
