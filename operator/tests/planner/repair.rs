@@ -143,7 +143,11 @@ fn retain_corrupt_volumes(observed: &mut Observed) {
 fn a_corrupt_leader_hands_over_before_it_is_removed() {
     for (leader, follower, expected) in [
         ("corrupt", "", "move leadership from member 0 to member 1"),
-        ("", "corrupt", "remove member 2 to replace it"),
+        (
+            "",
+            "corrupt",
+            "remove member 2 to replace it: its data differs from that of the other members",
+        ),
     ] {
         let (desired, mut observed) = read(&format!(
             "want 3 on 3.5.21 bootstrapped
@@ -153,7 +157,7 @@ fn a_corrupt_leader_hands_over_before_it_is_removed() {
         ));
         retain_corrupt_volumes(&mut observed);
         let planned = print(&plan(&desired, &observed, NOW));
-        assert!(planned.contains(expected), "{planned}");
+        assert_eq!(planned, format!("3 pods, 3 configs, {expected}"));
     }
 }
 
