@@ -73,8 +73,11 @@ impl User {
             self.endpoint.set_client_certificate(None);
         }
         let owner = (cluster_kind(self.world.adapter()).1, cluster.name.as_str());
-        for name in list_owned_names(&api, owner, &error_context).await? {
+        for object in list_owned_objects(&api, owner, &error_context).await? {
+            let name = object.metadata.name.unwrap_or_default();
             let edited = match &patch {
+                // The API server rejects changes to a CA bundle ConfigMap.
+                Some(_) if object.data["immutable"] == true => continue,
                 Some(patch) => merge_patch(&api, &name, patch).await,
                 None => api.delete(&name, &DeleteParams::background()).await.map(drop),
             };
@@ -108,21 +111,21 @@ pub(super) async fn merge_patch(
     api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
 }
 
-/// Returns the names of the objects that the cluster owns. Fails if there are none.
-async fn list_owned_names(
+/// Returns the objects that the cluster owns. Fails if there are none.
+async fn list_owned_objects(
     api: &Api<DynamicObject>,
     (kind, cluster): (&str, &str),
     error_context: &str,
-) -> UserResult<Vec<String>> {
+) -> UserResult<Vec<DynamicObject>> {
     let found = api.list(&ListParams::default()).await.context(error_context)?;
     let owned = found.items.into_iter().filter(|object| {
         let mut owners = object.metadata.owner_references.iter().flatten();
         owners.any(|owner| owner.kind == kind && owner.name == cluster)
     });
-    let names: Vec<String> = owned.filter_map(|object| object.metadata.name).collect();
-    if names.is_empty() {
+    let owned: Vec<_> = owned.collect();
+    if owned.is_empty() {
         let why = "the cluster owns no object of this kind".to_owned();
         return Err(WorldOperationError::Kubernetes { doing: error_context.to_owned(), why });
     }
-    Ok(names)
+    Ok(owned)
 }
