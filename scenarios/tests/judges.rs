@@ -467,3 +467,45 @@ fn detects_clients_of_a_joined_cluster_that_are_locked_out() {
     let scenario = include_str!("../files/joins-with-the-old-ca.scenario");
     assert_fails_expectation(scenario, "forgets-the-joined-ca", "failed to read back");
 }
+
+#[test]
+fn detects_a_wrong_join_password() {
+    let scenario = include_str!("../files/joins-with-a-password.scenario");
+    assert_fails_expectation(scenario, "wrong-join-password", "OthersStay");
+}
+
+const SHRINK_SCENARIO: &str = r#"
+cluster demo: size 1, version 3.6.16
+step "shrink"
+  create the cluster with {storage: {size: 2Gi}}
+  expect 1 member within 1m
+  patch the spec with {storage: {size: 1Gi}}
+  expect 1 member within 2m
+"#;
+
+#[test]
+fn detects_an_ignored_volume_shrink() {
+    assert_eq!(run_scenario(SHRINK_SCENARIO, None)["verdict"], "pass");
+    assert_fails_expectation(SHRINK_SCENARIO, "ignores-volume-shrink", "expected 1Gi");
+}
+
+/// Slow endpoint updates make a missing drain fail many more requests than are in flight on the four removed members.
+const SLOW_ENDPOINTS_SCENARIO: &str = r#"
+cluster demo: size 5, version 3.6.16
+Kubernetes is 20 times slower
+traffic: 10 puts and 10 reads per second over 16 keys
+step "create"
+  create the cluster
+  expect 5 members within 5m
+  wait 5s
+step "scale down"
+  scale to 1
+  expect 1 member within 5m
+  expect at most 4 failed requests
+"#;
+
+#[test]
+fn detects_a_member_that_is_removed_without_a_drain() {
+    assert_eq!(run_scenario(SLOW_ENDPOINTS_SCENARIO, None)["verdict"], "pass");
+    assert_fails_expectation(SLOW_ENDPOINTS_SCENARIO, "skips-drain", "at most 4 failed requests");
+}

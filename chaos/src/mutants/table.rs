@@ -418,6 +418,30 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
         how: Object(|config, _| drop_third_party_client_cas(config)),
     },
     PlantedBug {
+        name: "wrong-join-password",
+        story: "changes the password from the join Secret, so it cannot log in to the external cluster",
+        calls: &["Authenticate"],
+        // `AuthenticateRequest.password` is the last field.
+        how: Message(|mut message| {
+            if let Some(last) = message.last_mut() {
+                *last ^= 1;
+            }
+            message
+        }),
+    },
+    PlantedBug {
+        name: "skips-drain",
+        story: "stops a member that is still in the client Service, so clients reconnect to a dead address",
+        calls: &["PATCH pods"],
+        how: Text(r#"serving":"false""#, r#"serving":"true""#),
+    },
+    PlantedBug {
+        name: "ignores-volume-shrink",
+        story: "keeps 2Gi volumes when the spec asks for 1Gi, and reports that the cluster is ready",
+        calls: NO_INTERCEPTED_CALLS,
+        how: Misreads(r#""size":"1Gi""#, r#""size":"2Gi""#),
+    },
+    PlantedBug {
         name: "restart-is-forgotten",
         story: "treats a pod deletion that timed out as successful, so the old pod keeps running",
         calls: &["DELETE pods"],

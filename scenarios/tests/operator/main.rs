@@ -13,6 +13,7 @@ mod hanging_calls;
 mod issuer;
 mod kept_volumes;
 mod lagging;
+mod leader_transfers;
 mod leadership;
 mod metrics;
 mod network_policy;
