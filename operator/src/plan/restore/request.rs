@@ -53,14 +53,15 @@ pub(crate) fn rejection_message(
     }
     // An unavailable cluster accepts no writes, so waiting loses nothing, and the request may be the only way to
     // recover.
-    let runs = observed.stateful_set_replicas() > 0;
+    let runs = observed.stateful_set_replicas() > 0 || observed.others.reports().next().is_some();
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
             "the request was valid only during an outage that has now ended".to_owned()
         }
-        _ if is_target_revision_unverifiable(observed) => {
-            "only external members were running, so the operator could not check the revision"
+        // A recorded request has been checked, so one failed call must not reject it.
+        _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
+            "only external members responded, and checking the revision needs a managed member"
                 .to_owned()
         }
         _ if serves => {
@@ -96,12 +97,11 @@ fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
         .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
 }
 
-/// Whether the target is a revision, and only external members serve. Their revision is unknown, so a mistyped target
+/// Whether the target is a revision, and only external members respond. Their revision is unknown, so a mistyped target
 /// could become valid while the request waits.
 fn is_target_revision_unverifiable(observed: &Observed) -> bool {
     matches!(observed.restore_target(), Some(RestoreTarget::Revision(_)))
         && observed.databases.is_empty()
-        && observed.membership.is_quorum_confirmed()
         && observed.others.reports().next().is_some()
 }
 
