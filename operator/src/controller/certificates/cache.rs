@@ -87,9 +87,10 @@ pub(super) fn hash_certificate_inputs(
         .hash(&mut hasher);
     // Another operator instance may have advanced the rotation.
     let bundle = context.stores.pod_template_ca_bundle_name(identity);
-    let exists =
-        bundle.as_ref().is_some_and(|it| context.stores.has_config_map(it, &identity.namespace));
-    (bundle, exists, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
+    for name in bundle.iter().chain(ca_bundle_names) {
+        context.stores.has_config_map(name, &identity.namespace).hash(&mut hasher);
+    }
+    (bundle, JoinSettings::new(cluster, desired.has_others)).hash(&mut hasher);
     hasher.finish()
 }
 

@@ -243,11 +243,11 @@ impl CertificateReconciler<'_> {
         let next = self.next_certificates(before.as_ref(), &target, policy).await?;
         let is_unchanged = before.as_ref() == Some(&next) && joined == copy;
         let settled = is_unchanged && target.members_know && problem.is_none() && !is_awaited;
-        let useless = match target.members_know && before.is_some() {
+        let unusable = match target.members_know && before.is_some() {
             true => BTreeSet::new(),
             false => self.unusable_trust_bundles(&next, kept.as_ref()).await?,
         };
-        let mut certificates = self.build_certificates(&next, &joined, problem, useless)?;
+        let mut certificates = self.build_certificates(&next, &joined, problem, unusable)?;
         certificates.external.problem = join_problem;
         if let Some(state) = &mut certificates.state {
             let advice = self.certificate_advice(tls, &target, policy);
@@ -341,9 +341,9 @@ impl CertificateReconciler<'_> {
         tls_secret: Option<&Secret>,
     ) -> Result<(Certificates, CertStability), CertificateError> {
         self.publish_trust_bundle(in_use).await?;
-        let useless = self.unusable_trust_bundles(in_use, tls_secret).await?;
-        let is_settled = useless.is_empty();
-        let mut certificates = self.build_certificates(in_use, joined, None, useless)?;
+        let unusable = self.unusable_trust_bundles(in_use, tls_secret).await?;
+        let is_settled = unusable.is_empty();
+        let mut certificates = self.build_certificates(in_use, joined, None, unusable)?;
         // Peer TLS stays on until the external members have left.
         let ca_secret = self.desired.identity.ca_secret_name();
         self.join.block_restarts_after_ca_loss(&mut certificates, &joined.cas, &ca_secret);
@@ -431,14 +431,14 @@ impl CertificateReconciler<'_> {
         in_use: &ActiveCertificates,
         tls_secret: Option<&Secret>,
     ) -> Result<BTreeSet<String>, CertificateError> {
-        let mut useless = BTreeSet::new();
+        let mut unusable = BTreeSet::new();
         for name in self.accepted {
             let list = self.get_or_recreate_trust_bundle(name, in_use, tls_secret).await?;
             if list.is_none_or(|list| !render::contains_active_cas(&list, in_use)) {
-                useless.insert(name.clone());
+                unusable.insert(name.clone());
             }
         }
-        Ok(useless)
+        Ok(unusable)
     }
 
     fn client_facing_dns_names(&self) -> Vec<String> {
