@@ -169,22 +169,23 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advic
 /// Returns advice for the user if quorum is lost but an external member still responds. That member must be stopped
 /// before a quorum recovery, because otherwise the recovery could cause a split brain.
 fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> Option<String> {
-    observed.others.reports().next()?;
-    let is_our_voter = |report: &&MemberStatusResponse| {
-        !report.learner && observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
+    let is_ours = |report: &&MemberStatusResponse| {
+        observed.status.cluster_id == Some(format!("{:x}", report.cluster_id))
     };
+    observed.others.reports().find(is_ours)?;
+    let is_our_voter = |report: &&MemberStatusResponse| !report.learner && is_ours(report);
     let answers = observed.others.answers.iter();
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let newest = voters.max_by_key(|(_, report)| report.raft_index);
     let stop = "stop the external members permanently. Then check the status for the next command";
-    // A learner or a member of another cluster also blocks the recovery, but is no alternative to the survivor.
+    // An external learner also blocks the recovery, but is not a recovery source.
     let newest_index = newest.map_or(0, |(_, report)| report.raft_index);
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
             "if the other voters cannot be brought back, recover from {member}, which has the \
-             newest data. To avoid a split brain, first {stop}"
+             newest data of the responding voters. To avoid a split brain, first {stop}"
         ));
     }
     let (url, _) = newest?;

@@ -217,7 +217,7 @@ impl ScenarioRun<'_> {
             return Some(DeadEnd(why));
         }
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
-        if matches!(reason, "QuorumLost" | "MembershipUnknown")
+        if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
             && has_external_copy
             && advice::mentions_manual_step(resource, "stop the external members")
         {
