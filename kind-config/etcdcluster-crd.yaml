@@ -3,7 +3,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    etcd.etcd.io/crd-revision: "37"
+    etcd.etcd.io/crd-revision: "38"
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled
   name: etcdclusters.etcd.etcd.io
@@ -1841,7 +1841,7 @@ spec:
                 type: object
               keptVolumes:
                 description: |-
-                  PersistentVolumes retained by quorum recoveries, because they may hold writes that the surviving member lacked.
+                  PersistentVolumes that the operator retained, because they may hold the only copy of some writes.
                   Delete them when they are no longer needed.
                 items:
                   type: string

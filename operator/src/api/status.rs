@@ -92,7 +92,7 @@ pub struct EtcdClusterStatus {
     /// The last restore, or the one in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
-    /// PersistentVolumes retained by quorum recoveries, because they may hold writes that the surviving member lacked.
+    /// PersistentVolumes that the operator retained, because they may hold the only copy of some writes.
     /// Delete them when they are no longer needed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_volumes: Vec<String>,

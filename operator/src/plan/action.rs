@@ -378,7 +378,7 @@ impl Action {
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of the former member {member}, because it may hold the only \
+                "keep volume {volume} of member {member}, because it may hold the only \
                  copy of some writes. When the PersistentVolume is no longer needed, set its \
                  persistentVolumeReclaimPolicy to Delete"
             ),

@@ -96,7 +96,7 @@ pub fn compute_status(
         guest: external_members::has_joined_external_cluster(desired, observed, plan),
         join: external_members::join_status(desired, observed, joined, now),
         pending_approvals: pending_approvals(plan),
-        kept_volumes: volumes_retained_by_recoveries(observed),
+        kept_volumes: retained_volume_names(observed),
         shard_lease: previous.shard_lease.clone(),
         backup: match &observed.backups {
             Some(backups) => Some(backup::backup_status(backups)),
@@ -376,8 +376,8 @@ fn effective_retention_policy(desired: &Desired, observed: &Observed) -> Option<
     }
 }
 
-/// Returns the names of the volumes retained by past and ongoing quorum recoveries.
-fn volumes_retained_by_recoveries(observed: &Observed) -> Vec<String> {
+/// Returns the names of the retained volumes, including those whose PVC is gone.
+fn retained_volume_names(observed: &Observed) -> Vec<String> {
     let claims = observed.claims.values();
     let kept = claims.filter(|claim| claim.kept == Some(DroppedMemberDataRetention::Volume));
     let kept = kept.filter_map(|claim| claim.volume.clone());

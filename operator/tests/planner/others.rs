@@ -141,9 +141,9 @@ fn long_outage_advises_stopping_a_responding_external_member() {
         }
         let waiting = plan(&desired, &observed, NOW).waiting.expect("a reason");
         assert_eq!(waiting.reason(), "MembershipUnknown");
-        let told = waiting.to_string();
-        assert_eq!(told.contains("stop the external members"), has_advice, "{told}");
-        assert!(!told.contains("recover-quorum"), "{told}");
+        let message = waiting.to_string();
+        assert_eq!(message.contains("stop the external members"), has_advice, "{message}");
+        assert!(!message.contains("recover-quorum"), "{message}");
     }
 }
 
@@ -254,7 +254,7 @@ fn scale_to_zero_leaves_only_if_enough_external_voters_remain() {
     );
     check(
         &format!("want 0 on 3.5.21 bootstrapped\n guest {THREE_EXTERNAL_VOTERS}\n claim 0"),
-        "0 pods, 0 configs, keep volume  of the former member 0, because it may hold the only copy of some writes. When the PersistentVolume is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
+        "0 pods, 0 configs, keep volume  of member 0, because it may hold the only copy of some writes. When the PersistentVolume is no longer needed, set its persistentVolumeReclaimPolicy to Delete",
     );
 }
 
