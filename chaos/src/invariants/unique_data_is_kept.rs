@@ -46,7 +46,13 @@ impl Invariant for UniqueDataIsKept {
                 CallEffect::DropsVolumes(claims) => {
                     found = found.or_else(|| self.check_volume_deletion(record, claims, observed));
                 }
-                CallEffect::RemovesMember(id) => drop(self.removal_requested.insert(*id)),
+                CallEffect::RemovesMember(id) => {
+                    self.removal_requested.insert(*id);
+                    // The operator abandons a recovery if quorum returns, so a member that still votes was not dropped.
+                    if record.before.voters.as_ref().is_some_and(|voters| voters.contains(id)) {
+                        self.members_before_recovery.remove(id);
+                    }
+                }
                 CallEffect::TouchesStranger(_) | CallEffect::Disturbs(_) => {}
             }
         }
@@ -131,6 +137,19 @@ mod tests {
         let both_at_once =
             observation_with_call(volume_deletion(&[1, 2]), data_placement(2, 2, &[1, 2]));
         assert!(UniqueDataIsKept::default().judge(&both_at_once).is_some());
+    }
+
+    #[test]
+    fn a_voter_may_be_replaced_after_an_abandoned_recovery() {
+        for (voters_at_removal, is_violation) in [(3, false), (2, true)] {
+            let mut rule = UniqueDataIsKept::default();
+            let mut judge = |effect, voters| {
+                rule.judge(&observation_with_call(effect, data_placement(3, voters, &[1, 2, 3])))
+            };
+            assert_eq!(judge(CallEffect::BeginsAnew, 3), None);
+            assert_eq!(judge(CallEffect::RemovesMember(3), voters_at_removal), None);
+            assert_eq!(judge(volume_deletion(&[3]), 2).is_some(), is_violation);
+        }
     }
 
     #[test]
