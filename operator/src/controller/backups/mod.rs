@@ -153,7 +153,7 @@ async fn reconcile(
     let set = context.stores.stateful_set(name, &namespace);
     let effective = written.as_deref().map(|it| spec_for_backups(it, set.as_deref()));
     let cluster = effective.as_ref().map(|it| &*it.cluster);
-    let pod = context.last_attempt_pod(&backup, &namespace, cluster);
+    let pod = context.last_attempt_pod(&backup, cluster);
     let cluster_id = context.current_etcd_cluster_id(&backup, cluster).await?;
     let seen = ObservedBackup {
         backup: &backup,
@@ -178,8 +178,8 @@ async fn reconcile(
     if !is_written && !context.write_backup_status(&backup, &step.status).await? {
         return Ok(Requeue::requeue(CONFLICT_RETRY_DELAY));
     }
-    let earlier = context.earlier_attempt_pods(&backup, step.status.attempts);
-    for pod in pod.filter(|_| step.clean_up).into_iter().chain(earlier) {
+    let obsolete = context.obsolete_attempt_pods(&backup, &step.status);
+    for pod in pod.filter(|_| step.clean_up).into_iter().chain(obsolete) {
         context.delete_pod(&namespace, &pod).await?;
     }
     Ok(step.again.map_or_else(Requeue::await_change, |it| Requeue::requeue(it.unsigned_abs())))
@@ -198,7 +198,10 @@ impl BackupContext {
             return Ok(Some(step));
         };
         let backup = seen.backup;
-        if let Err(other) = self.acquire_backup_slot(backup) {
+        // If the pod exists, the attempt has started already and only needs to be recorded.
+        if self.attempt_pod(backup, attempt.number).is_none()
+            && let Err(other) = self.acquire_backup_slot(backup)
+        {
             let why = format!("waiting for EtcdBackup {other} to finish");
             return Ok(Some(backup::blocked_backup_step(seen, why, false, now)));
         }

@@ -1,5 +1,7 @@
 //! Finds, creates and deletes the pods of a backup's attempts.
 
+use std::sync::Arc;
+
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt, runtime::reflector::ObjectRef};
 use serde_json::{Value, json};
@@ -10,11 +12,13 @@ use super::{
     wrap_kube_error,
 };
 use crate::{
-    api::{EtcdBackup, EtcdCluster, Store},
+    api::{EtcdBackup, EtcdBackupStatus, EtcdCluster, Store},
     backup::BackupAttempt,
     cluster::identity::{ClusterIdentity, domain_from_status},
     execute::{create_agent_pod, delete_by_uid},
-    observe::{AgentPod, BEFORE_RESTORE_ANNOTATION, DrillCluster, agent_pod_view, is_owned_by},
+    observe::{
+        AgentPod, AgentState, BEFORE_RESTORE_ANNOTATION, DrillCluster, agent_pod_view, is_owned_by,
+    },
     resources::backup::{
         agent_keys::mount_decryption_keys,
         agent_pod::{
@@ -45,18 +49,22 @@ impl BackupContext {
         Ok(own.is_some_and(|pod| pod.metadata.deletion_timestamp.is_none()))
     }
 
+    /// Returns the cached pod of the attempt with this number.
+    pub(super) fn attempt_pod(&self, backup: &EtcdBackup, number: u32) -> Option<Arc<Pod>> {
+        let (uid, namespace) = (backup.uid()?, backup.namespace().unwrap_or_default());
+        possible_pod_names(backup, number).into_iter().find_map(|name| {
+            let pod = self.pods.store.get(&ObjectRef::new(&name).within(&namespace))?;
+            is_owned_by(&*pod, &uid).then_some(pod)
+        })
+    }
+
     pub(super) fn last_attempt_pod(
         &self,
         backup: &EtcdBackup,
-        namespace: &str,
         cluster: Option<&EtcdCluster>,
     ) -> Option<AgentPod> {
         let attempts = backup.status.as_ref().map_or(0, |status| status.attempts);
-        let uid = backup.metadata.uid.as_deref()?;
-        let own = possible_pod_names(backup, attempts).into_iter().find_map(|name| {
-            let pod = self.pods.store.get(&ObjectRef::new(&name).within(namespace))?;
-            is_owned_by(&*pod, uid).then_some(pod)
-        })?;
+        let own = self.attempt_pod(backup, attempts)?;
         let mut view = agent_pod_view(&own);
         view.detect_stalled_start(&own, self.backend.clock.now());
         if let Some(cluster) = cluster {
@@ -66,15 +74,29 @@ impl BackupContext {
         Some(view)
     }
 
-    /// Returns the pods of all attempts before the last. Their results are already in the status.
-    pub(super) fn earlier_attempt_pods(&self, backup: &EtcdBackup, attempts: u32) -> Vec<AgentPod> {
-        let last = possible_pod_names(backup, attempts);
+    /// Returns the pods that can be deleted, apart from that of the last recorded attempt.
+    ///
+    /// The next attempt may have succeeded before the operator could record it. Its pod stays, because only that pod's
+    /// result names the backups that it pruned.
+    pub(super) fn obsolete_attempt_pods(
+        &self,
+        backup: &EtcdBackup,
+        status: &EtcdBackupStatus,
+    ) -> Vec<AgentPod> {
+        let last = possible_pod_names(backup, status.attempts);
+        let next = possible_pod_names(backup, status.attempts.saturating_add(1));
+        let has_unread_result = |pod: &AgentPod| {
+            !status.phase.is_final()
+                && next.contains(&pod.name)
+                && matches!(pod.state, AgentState::Succeeded { .. })
+        };
         let uid = backup.uid().unwrap_or_default();
         let [namespace, cluster] = cluster_key(backup);
         let pods = self.pods.objects_in_group(&namespace, &cluster);
         let own = pods.iter().filter(|pod| is_owned_by(&***pod, &uid));
         let own = own.map(|pod| agent_pod_view(pod));
-        own.filter(|pod| !last.contains(&pod.name) && !pod.terminating).collect()
+        own.filter(|pod| !last.contains(&pod.name) && !pod.terminating && !has_unread_result(pod))
+            .collect()
     }
 
     /// Creates the pod for `attempt` unless it exists, and returns the store that the pod writes to.
