@@ -9,7 +9,7 @@ use operator::{
 };
 
 use super::{
-    check,
+    audit, check,
     sketch::{NOW, print, read},
 };
 
@@ -156,8 +156,9 @@ fn a_corrupt_leader_hands_over_before_it_is_removed() {
              demo-2 voter {follower}"
         ));
         retain_corrupt_volumes(&mut observed);
-        let planned = print(&plan(&desired, &observed, NOW));
-        assert_eq!(planned, format!("3 pods, 3 configs, {expected}"));
+        let planned = plan(&desired, &observed, NOW);
+        assert_eq!(print(&planned), format!("3 pods, 3 configs, {expected}"));
+        assert_eq!(audit(&desired, &observed, &planned), []);
     }
 }
 
