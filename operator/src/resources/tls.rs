@@ -336,16 +336,7 @@ pub(crate) fn cert_manager_certificate(
 }
 
 /// Renders the ConfigMap with the CAs that members trust. It is immutable, so no kubelet can have a stale version.
-pub(crate) fn ca_bundle_config_map(desired: &Desired, active: &ActiveCertificates) -> Value {
-    let name = desired.identity.ca_bundle_name(&active.ca_bundle_hash());
-    named_ca_bundle_config_map(desired, &name, &ca_bundle_data(active))
-}
-
-pub(crate) fn named_ca_bundle_config_map(
-    desired: &Desired,
-    name: &str,
-    data: &CaBundleData,
-) -> Value {
+pub(crate) fn ca_bundle_config_map(desired: &Desired, name: &str, data: &CaBundleData) -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",

@@ -67,11 +67,7 @@ impl CertificateReconciler<'_> {
         in_use: &ActiveCertificates,
     ) -> Result<(), CertificateError> {
         let name = self.trust_bundle_name(in_use);
-        if self.get_object_owned_by_cluster::<ConfigMap>(&name).await?.is_none() {
-            let bundle = render::ca_bundle_config_map(self.desired, in_use);
-            self.create_or_update::<ConfigMap>(None, bundle).await?;
-        }
-        Ok(())
+        self.get_or_recreate_trust_bundle(&name, in_use, None).await.map(drop)
     }
 
     /// Gets the CA bundle ConfigMap `name`. Recreates it if it was deleted and its content is known.
@@ -87,7 +83,7 @@ impl CertificateReconciler<'_> {
         let mut known = self.stored_trust_bundles(tls_secret);
         known.insert(self.trust_bundle_name(in_use), render::ca_bundle_data(in_use));
         let Some(data) = known.remove(name) else { return Ok(None) };
-        let bundle = render::named_ca_bundle_config_map(self.desired, name, &data);
+        let bundle = render::ca_bundle_config_map(self.desired, name, &data);
         self.create_or_update::<ConfigMap>(None, bundle).await?;
         Ok(Some(ConfigMap { data: Some(data), ..ConfigMap::default() }))
     }

@@ -86,7 +86,7 @@ pub(in crate::plan) fn plan(
     let pods = from_files.max().map_or(0, |highest| highest + 1);
     let survivor = loss.survivors.first().filter(|_| may_act);
     let is_doomed = |it: &Survivor| would_pod_deletion_lose_data(desired, observed, it.ordinal);
-    // If an external member blocks the recovery, the user must be told to stop it.
+    // If an external member blocks the recovery, the status asks the user to stop that member.
     let has_advice = needs_recovery || elsewhere.is_some();
     let Advice { message: advice, approvals } = match survivor.filter(|it| is_doomed(it)) {
         Some(survivor) => deleted_claim_advice(desired, observed, survivor.ordinal, now),
