@@ -251,12 +251,13 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_request_is_followed_by_a_wait() {
+    fn a_restart_request_is_followed_by_a_wait_and_by_no_stability_check() {
         let made = (1..2_000).map(|seed| scenario(seed, &Fault::one_of_each_kind()).to_string());
         let asked: Vec<String> = made.filter(|it| it.contains("a rolling restart")).collect();
         assert!(asked.len() > 20);
         for text in asked {
             let lines = text.lines().skip_while(|it| !it.contains("a rolling restart"));
+            assert!(!lines.clone().any(|it| it.contains(" members for ")), "{text}");
             let mut until_healed = lines.take_while(|it| !it.contains("heal everything"));
             assert!(until_healed.any(|it| it.starts_with("  wait")), "{text}");
         }

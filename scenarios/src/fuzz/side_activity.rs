@@ -7,7 +7,7 @@
 use chaos::Span;
 use rand::{Rng, rngs::SmallRng, seq::IndexedRandom};
 
-use super::generator::CONVERGE_TIMEOUT_MS;
+use super::generator::{CONVERGE_TIMEOUT_MS, remove_stability_checks};
 use crate::scenario::{
     Action, Expectation, Instruction, Step,
     UserObjectKind::{LimitRange, ResourceQuota},
@@ -85,10 +85,7 @@ pub(super) fn add_tls_mode_change(steps: &mut [Step], has_tls: bool, random: &mu
     step.instructions.insert(at, USE_ISSUER.to_instruction());
     // Members restart whenever cert-manager issues a certificate or clients pick up its CA, so the cluster is not
     // stable.
-    let lasts = |it: &Instruction| matches!(it, Instruction::Expect(Expectation::Stays { .. }));
-    for step in steps {
-        step.instructions.retain(|it| !lasts(it));
-    }
+    remove_stability_checks(steps);
 }
 
 /// Occasionally makes the user do one of three things in a random step: pause the cluster, require approval for
@@ -106,6 +103,11 @@ pub(super) fn maybe_add_maintenance_request(steps: &mut [Step], random: &mut Sma
     let at = random.random_range(0..=last_wait_before_heal(step, healed).unwrap_or(0));
     step.instructions.splice(healed..healed, last.map(|it| it.to_instruction()));
     step.instructions.insert(at, first.to_instruction());
+    // `Ready` stays True during requested restarts, so the scenario cannot wait for the last one.
+    let restart = RESTART_ALL.to_instruction();
+    if let Some(start) = steps.iter().position(|it| it.instructions.contains(&restart)) {
+        remove_stability_checks(&mut steps[start..]);
+    }
 }
 
 /// Makes a random step create a ResourceQuota or LimitRange, which blocks new pods or PVCs until the step's faults end.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use rand::{Rng, rngs::SmallRng};
 
 use super::{
-    ScenarioGenerator, disasters::expect_status_contains, push_heal_all_faults, wait_instruction,
+    ScenarioGenerator, disasters::expect_status_contains, push_heal_all_faults,
+    remove_stability_checks, wait_instruction,
 };
 use crate::scenario::{
     Action, Expectation, Instruction, Step,
@@ -107,10 +108,7 @@ pub(in crate::fuzz) fn randomize_join_settings(steps: &mut [Step], random: &mut 
     if has_tls {
         lines[start] = RUN_EXTERNAL_TLS_CLUSTER.to_instruction_with_args([SlotValue::Number(size)]);
         // The members restart some minutes after the join, when they stop trusting the external cluster's peer CA.
-        for step in steps {
-            step.instructions
-                .retain(|it| !matches!(it, Instruction::Expect(Expectation::Stays { .. })));
-        }
+        remove_stability_checks(steps);
     }
     has_tls || has_password
 }

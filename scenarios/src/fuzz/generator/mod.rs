@@ -312,6 +312,14 @@ impl ScenarioGenerator {
     }
 }
 
+/// Removes every `expect N members for ...` line from `steps`. Such a line fails when a member restarts.
+pub(super) fn remove_stability_checks(steps: &mut [Step]) {
+    for step in steps {
+        step.instructions
+            .retain(|it| !matches!(it, Instruction::Expect(Expectation::Stays { .. })));
+    }
+}
+
 fn expect_within_convergence_timeout(
     expectation_with_timeout: impl FnOnce(Span) -> Expectation,
 ) -> Option<Instruction> {
