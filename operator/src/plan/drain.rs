@@ -75,19 +75,33 @@ impl Plan {
             return Vec::new();
         }
         let keep_drained = self.members_to_keep_drained(desired, observed);
-        let is_member = |ordinal: u32| {
-            observed.membership.members().is_none_or(|members| {
-                let mut urls = members.iter().map(|it| &it.peer_urls);
-                urls.any(|it| desired.identity.ordinal_of_member(it) == Some(ordinal))
-            })
-        };
         let pods = observed.pods.iter();
         let drained = pods.filter(|(_, pod)| pod.serving_label == Some(false) && !pod.terminating);
         drained
             .map(|(it, _)| *it)
-            .filter(|it| !keep_drained.contains(it) && is_member(*it))
+            .filter(|it| {
+                !keep_drained.contains(it) && may_return_to_service(desired, observed, *it)
+            })
             .collect()
     }
+}
+
+/// Whether the drained pod with this ordinal still runs a voter. The pod of a removed member stays ready for a while,
+/// and its ordinal may already belong to a new learner.
+fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
+    let Some(members) = observed.membership.members() else {
+        // Without a member list, a pod that does not respond returns only if clients have no other.
+        return observed.report_by_ordinal(ordinal).is_some()
+            || !observed.pods.values().any(is_serving_and_not_draining);
+    };
+    let mut voters = members.iter().filter(|it| !it.learner);
+    voters.any(|it| desired.identity.ordinal_of_member(&it.peer_urls) == Some(ordinal))
+}
+
+/// Whether the pod with this ordinal is the only one that can serve clients.
+pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
+    let serving = observed.pods.iter().filter(|(_, pod)| is_serving(pod));
+    serving.map(|(it, _)| *it).eq([ordinal])
 }
 
 /// Whether the client Service must select pods by their serving label, so that a pod being drained gets no traffic.

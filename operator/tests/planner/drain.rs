@@ -1,6 +1,10 @@
 //! Tests which member leaves the client Service before an action, and when it returns.
 
-use operator::{observe::Observed, plan::plan, validate::Desired};
+use operator::{
+    observe::{Membership, Observed},
+    plan::plan,
+    validate::Desired,
+};
 
 use super::sketch::{NOW, print, read};
 
@@ -49,6 +53,41 @@ fn a_drained_member_returns_if_the_edit_is_reverted() {
     assert_eq!(to_undrain(&desired), [0_u32; 0]);
     desired.size = 3;
     assert_eq!(to_undrain(&desired), [2]);
+}
+
+#[test]
+fn the_pod_of_a_removed_member_stays_drained_when_its_replacement_is_added() {
+    let (desired, mut observed) =
+        serving("want 3 on 3.5.21\n demo-0 leader\n demo-1 voter\n demo-2 learner");
+    let old_pod = observed.pods.get_mut(&2).expect("a pod");
+    (old_pod.is_served, old_pod.serving_label) = (true, Some(false));
+    assert_eq!(plan(&desired, &observed, NOW).members_to_undrain(&desired, &observed), [0_u32; 0]);
+}
+
+#[test]
+fn without_a_member_list_a_drained_pod_returns_only_if_it_responds_or_no_other_pod_serves() {
+    let (desired, mut observed) = serving(SCALE_DOWN);
+    observed.pods.get_mut(&2).expect("a pod").serving_label = Some(false);
+    observed.membership = Membership::Unknown { why: "timed out".to_owned() };
+    let to_undrain = |it: &Observed| plan(&desired, it, NOW).members_to_undrain(&desired, it);
+    assert_eq!(to_undrain(&observed), [2]);
+    observed.reports.remove(&2);
+    assert_eq!(to_undrain(&observed), [0_u32; 0]);
+    observed.pods.values_mut().take(2).for_each(|pod| pod.is_served = false);
+    assert_eq!(to_undrain(&observed), [2]);
+}
+
+#[test]
+fn the_only_endpoint_is_not_removed_before_the_remaining_member_is_ready() {
+    let (desired, observed) = serving("want 1 on 3.5.21\n demo-0 leader unready\n demo-1 voter");
+    let planned = plan(&desired, &observed, NOW);
+    assert_eq!(planned.action, None);
+    let message = planned.waiting.expect("a reason").to_string();
+    assert!(message.contains("keeps demo-1 to serve clients"), "{message}");
+    assert_eq!(
+        member_to_drain(&serving("want 1 on 3.5.21\n demo-0 leader\n demo-1 voter")),
+        Some(1)
+    );
 }
 
 #[test]

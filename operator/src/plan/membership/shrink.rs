@@ -10,8 +10,8 @@ use crate::{
     etcd::Member,
     observe::{ClaimView, DroppedMemberDataRetention, PodView},
     plan::{
-        Action, Cluster, RemovalReason, Waiting, outcome::RuleOutcome, pods::fence, quorum_size,
-        recovery::recover, storage::outdated_volumes,
+        Action, Cluster, RemovalReason, Waiting, drain, outcome::RuleOutcome, pods::fence,
+        quorum_size, recovery::recover, storage::outdated_volumes,
     },
     validate::Desired,
 };
@@ -44,6 +44,9 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         let step = format!("remove {name}");
         return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
+    if let Some(waiting) = wait_for_another_ready_pod(cluster, ordinal) {
+        return RuleOutcome::Wait(waiting);
+    }
     // Volumes outlive a move to external members (see `delete_leftover_claim`), even if their PVCs were deleted.
     if !cluster.others.is_empty()
         && let Some(retain) = recover::retain_volume_of_deleted_pvc(desired, cluster.observed, None)
@@ -66,6 +69,25 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
         }
     }
+}
+
+/// Returns a reason to wait if the member at `leaving` is the only endpoint of the client Service, and a remaining
+/// member is about to become one. A promoted learner becomes ready only at its next readiness probe.
+fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Waiting> {
+    let Cluster { desired, observed, .. } = *cluster;
+    if !drain::is_only_serving_pod(observed, leaving) {
+        return None;
+    }
+    let (ordinal, _) = cluster.voters().find(|(ordinal, member)| {
+        *ordinal < desired.size
+            && cluster.gate.is_healthy(member.id)
+            && observed.pods.get(ordinal).is_some_and(|pod| !pod.ready)
+    })?;
+    let why = format!(
+        "its pod is not ready yet. Until it is, the operator keeps {} to serve clients",
+        desired.identity.member_name(leaving)
+    );
+    Some(Waiting::VoterUnhealthy { member: desired.identity.member_name(ordinal), why })
 }
 
 /// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
