@@ -190,22 +190,32 @@ impl ScenarioRun<'_> {
         (!is_conclusive).then(|| DeadEnd(why.to_owned()))
     }
 
+    /// Whether the user requested a restore that the backup store may be unable to satisfy.
+    fn has_restore_that_may_fail(&self, resource: &ObservedCluster) -> bool {
+        let (oracles, object) = (&self.oracles, &self.oracles.object);
+        let is_bootstrapping_from_backup = object["status"]["clusterID"].is_null()
+            && object["spec"]["bootstrap"]["restore"].is_object();
+        let is_possible = if is_bootstrapping_from_backup {
+            oracles.is_bootstrap_restore_possible
+        } else if resource.annotations.contains_key(RESTORE_ANNOTATION) {
+            oracles.is_in_place_restore_possible
+        } else {
+            return false;
+        };
+        !is_possible
+            || oracles.has_lost_backup
+            || skips_a_minor_release(object)
+            || parse_major_minor(&resource.version) < oracles.newest_release
+    }
+
     fn find_unrecoverable_state(
         &self,
         observed: &Observation,
         resource: &ObservedCluster,
     ) -> Option<ExpectationProgress> {
         let (oracles, reason) = (&self.oracles, degraded_reason(resource)?);
-        let object = &oracles.object;
-        let has_restore = resource.annotations.contains_key(RESTORE_ANNOTATION)
-            || object["status"]["clusterID"].is_null()
-                && object["spec"]["bootstrap"]["restore"].is_object();
-        let must_restore = oracles.is_restore_possible
-            && !oracles.has_lost_backup
-            && !skips_a_minor_release(object)
-            && parse_major_minor(&resource.version) >= oracles.newest_release;
         let is_rejected = match reason {
-            "Restoring" | "RestorePending" => has_restore && !must_restore,
+            "Restoring" | "RestorePending" => self.has_restore_that_may_fail(resource),
             "JoinRefused" | "EarlierClusterKept" => true,
             _ => false,
         };

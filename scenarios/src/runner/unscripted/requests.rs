@@ -44,7 +44,7 @@ impl ScenarioRun<'_> {
         if let Some((kind, floor)) = request {
             if kind == Restore {
                 let names_backup = floor.is_some() && !value.contains('@');
-                self.oracles.is_restore_possible = is_recommended || names_backup;
+                self.oracles.is_in_place_restore_possible = is_recommended || names_backup;
             }
             self.track_recovery_request(kind, value.to_owned(), floor).await;
         }
@@ -94,7 +94,8 @@ impl ScenarioRun<'_> {
         // Without a UID, the name may stand for several clusters in the store.
         let is_unique =
             restore["cluster"].as_str().is_some_and(|it| it.ends_with(&self.oracles.lineage.uid));
-        self.oracles.is_restore_possible = is_unique && restore["to"].is_null() && floor.is_some();
+        self.oracles.is_bootstrap_restore_possible =
+            is_unique && restore["to"].is_null() && floor.is_some();
         self.track_recovery_request(NewCluster, "spec.bootstrap".to_owned(), floor).await;
         Ok(())
     }

@@ -35,8 +35,10 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
-    /// Whether the backup store held the target of the last requested restore. If so, the restore must succeed.
-    pub(super) is_restore_possible: bool,
+    /// Whether the latest `restore` annotation must succeed, because it names a backup or the status recommended it.
+    pub(super) is_in_place_restore_possible: bool,
+    /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
+    pub(super) is_bootstrap_restore_possible: bool,
     /// The time at which a restore counts as rejected if the status still reports `RestorePending`.
     restore_deadline: Option<Duration>,
     /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore a backup that was
