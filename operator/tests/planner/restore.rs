@@ -273,18 +273,21 @@ fn restore_pod_on_a_lost_node_is_reported() {
 }
 
 #[test]
-fn a_restore_without_a_backup_retains_the_volume_of_a_deleted_pvc_before_it_stops_the_pods() {
+fn a_restore_without_quorum_retains_the_volume_of_a_deleted_pvc_before_it_stops_the_pods() {
     let outage = "want 3 on 3.5.21 bootstrapped
                   demo-0 voter down\n demo-1 voter down\n demo-2 voter down
                   claim 0 gone\n membership unknown";
-    let (desired, mut observed) = with_in_place_restore(outage, PreRestoreBackup::Done);
-    let view = observed.restore.as_mut().expect("a view");
-    view.source.as_mut().expect("a source").unsaved = true;
-    let step = plan(&desired, &observed, NOW);
-    assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{step:?}");
-    assert_ne!(step.replicas, Some(0));
-    observed.claims.get_mut(&0).expect("a claim").kept = Some(DroppedMemberDataRetention::Volume);
-    assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
+    for unsaved in [true, false] {
+        let (desired, mut observed) = with_in_place_restore(outage, PreRestoreBackup::Done);
+        let view = observed.restore.as_mut().expect("a view");
+        view.source.as_mut().expect("a source").unsaved = unsaved;
+        let step = plan(&desired, &observed, NOW);
+        assert!(matches!(step.action, Some(Action::KeepVolume { ordinal: 0, .. })), "{step:?}");
+        assert_ne!(step.replicas, Some(0));
+        observed.claims.get_mut(&0).expect("a claim").kept =
+            Some(DroppedMemberDataRetention::Volume);
+        assert_eq!(plan(&desired, &observed, NOW).replicas, Some(0));
+    }
 }
 
 #[test]

@@ -74,9 +74,8 @@ pub(in crate::plan) fn plan(
     }
     let source = restore_source_if_ready(desired, observed)?;
     if runs {
-        if (source.unsaved || has_corrupt_alarm(observed))
-            && let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None)
-        {
+        // Needed even after a safety backup, because the members may have accepted writes since its snapshot.
+        if let Some(keep) = recover::retain_volume_of_deleted_pvc(desired, observed, None) {
             return Some(Plan { action: Some(keep), ..restoring() });
         }
         return Some(stop_all_members(desired, observed));
