@@ -86,8 +86,8 @@ impl Plan {
     }
 }
 
-/// Whether the drained pod with this ordinal still runs a voter. The pod of a removed member stays ready for a while,
-/// and its ordinal may already belong to a new learner.
+/// Whether the drained pod with this ordinal may receive clients again, which normally requires that it runs a voter.
+/// The pod of a removed member stays ready for a while, and its ordinal may already belong to a new learner.
 fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let Some(members) = observed.membership.members() else {
         // Without a member list, a pod that does not respond returns only if clients have no other.

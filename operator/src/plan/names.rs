@@ -35,7 +35,7 @@ variant_names! {
     VolumeShrinkRefused, StorageClassRefused, NewerOperator, Stopping, ForeignMember, JoinRefused,
     Joining, OthersStay, OtherMembers, OthersTooFew, OtherCluster, NotOurs, EarlierCluster,
     BackupBeforeRemoval, VolumesNotTaken, LoginRequired, KubernetesRefuses, RemovalBeforeRollout,
-    CorruptAlarm, ExternalClusterRecreated,
+    CorruptAlarm, ExternalClusterRecreated, OnlyEndpoint,
 }
 
 /// Defines name constants for the planner rules not in the `RULES` table. See [`rule_names`](super::rule_names).

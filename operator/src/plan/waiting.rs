@@ -146,6 +146,8 @@ pub enum Waiting {
     CorruptAlarm,
     /// The external members lost their data and bootstrapped a new cluster with the same ID.
     ExternalClusterRecreated,
+    /// `member` is the only endpoint of the client Service, so its removal waits for the pod of the member `unready`.
+    OnlyEndpoint { member: String, unready: String },
 }
 
 /// The category of a wait, which decides how it is reported in the conditions.
@@ -276,6 +278,14 @@ impl Waiting {
                     message!("learner {member} is about {entries} log entries behind the leader");
                 ("LearnerBehind", Step, message)
             }
+            Self::OnlyEndpoint { member, unready } => (
+                "MemberDraining",
+                Start,
+                message!(
+                    "pod {unready} is not ready yet. Until it is, the operator keeps {member} to \
+                     serve clients"
+                ),
+            ),
             Self::QuorumAtRisk { step, refusal } => {
                 ("QuorumAtRisk", Fault, message!("not safe to {step}: {refusal}"))
             }

@@ -82,8 +82,9 @@ fn the_only_endpoint_is_not_removed_before_the_remaining_member_is_ready() {
     let (desired, observed) = serving("want 1 on 3.5.21\n demo-0 leader unready\n demo-1 voter");
     let planned = plan(&desired, &observed, NOW);
     assert_eq!(planned.action, None);
-    let message = planned.waiting.expect("a reason").to_string();
-    assert!(message.contains("keeps demo-1 to serve clients"), "{message}");
+    let waiting = planned.waiting.expect("a reason");
+    assert!(waiting.to_string().contains("keeps demo-1 to serve clients"), "{waiting}");
+    assert!(!waiting.is_fault());
     assert_eq!(
         member_to_drain(&serving("want 1 on 3.5.21\n demo-0 leader\n demo-1 voter")),
         Some(1)

@@ -83,11 +83,8 @@ fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Wai
             && cluster.gate.is_healthy(member.id)
             && observed.pods.get(ordinal).is_some_and(|pod| !pod.ready)
     })?;
-    let why = format!(
-        "its pod is not ready yet. Until it is, the operator keeps {} to serve clients",
-        desired.identity.member_name(leaving)
-    );
-    Some(Waiting::VoterUnhealthy { member: desired.identity.member_name(ordinal), why })
+    let name = |ordinal| desired.identity.member_name(ordinal);
+    Some(Waiting::OnlyEndpoint { member: name(leaving), unready: name(ordinal) })
 }
 
 /// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
