@@ -142,6 +142,37 @@ fn future_target_is_rejected_while_the_source_is_unusable() {
 }
 
 #[test]
+fn after_a_recovery_a_revision_ahead_of_the_cluster_is_rejected_if_the_restore_is_delayed() {
+    use BackupWaitReason::{NotStarted, UploadFailed};
+    use RestorePhase::{Pending, Rejected};
+    let phases = |revision, obstruct: &dyn Fn(&mut RestoreFixture)| {
+        let backup = PreRestoreBackup::Awaited { name: "n".into(), message: None, failed: false };
+        let to = Some(RestoreTarget::Revision(revision));
+        let mut cluster = RestoreFixture::new(THREE_VOTERS, to, backup);
+        cluster.observed.status.recoveries = 1;
+        obstruct(&mut cluster);
+        [0, 3].map(|minutes| {
+            cluster.reconcile(minutes);
+            cluster.restore_phase().expect("a phase")
+        })
+    };
+    let backup_waits = |reason| {
+        move |it: &mut RestoreFixture| {
+            it.observed.restore_request.as_mut().expect("a request").backup_reason = Some(reason);
+        }
+    };
+    let deny_write = |it: &mut RestoreFixture| {
+        it.observed.refused_write = Some(("create a pod".into(), "denied".into()));
+    };
+    assert_eq!(phases(101, &|_| ()), [Pending, Pending]);
+    assert_eq!(phases(101, &deny_write), [Rejected, Rejected]);
+    assert_eq!(phases(101, &|it| it.desired.paused = true), [Rejected, Rejected]);
+    assert_eq!(phases(101, &backup_waits(UploadFailed)), [Rejected, Rejected]);
+    assert_eq!(phases(101, &backup_waits(NotStarted)), [Pending, Rejected]);
+    assert_eq!(phases(100, &deny_write), [Pending, Pending]);
+}
+
+#[test]
 fn a_blocked_request_starts_only_if_it_is_fixed_within_ten_minutes() {
     let replicas = |fixed_after| {
         let mut cluster = RestoreFixture::new(THREE_VOTERS, None, PreRestoreBackup::Done);

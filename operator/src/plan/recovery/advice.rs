@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 
-use super::quorum_loss::LearnerDataCopy;
+use super::quorum_loss::{LearnerDataCopy, outage_start};
 use crate::{
     agent::protocol::LATEST_RESTORE_TARGET,
     api::RestorePhase,
@@ -17,7 +17,6 @@ use crate::{
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
-        restore::request::outage_start,
     },
     restorable::{BackupAndVolumeRevisions, RecoverySource, RestorableRevisions},
     validate::Desired,

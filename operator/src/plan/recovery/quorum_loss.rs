@@ -163,3 +163,10 @@ pub(in crate::plan) fn unavailable_since(status: &EtcdClusterStatus) -> Option<T
     let outage = conditions.find(|it| it.status == "False" && is_outage(&it.reason))?;
     Some(outage.last_transition_time.0)
 }
+
+/// Returns when `Available` became False, for any reason.
+pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
+    let mut conditions = observed.status.conditions.iter();
+    let outage = conditions.find(|it| it.type_ == AVAILABLE && it.status == "False")?;
+    Some(outage.last_transition_time.0)
+}

@@ -7,14 +7,16 @@
 
 use jiff::Timestamp;
 
-use super::request::outage_start;
 use crate::{
     cluster::desired::RestoreSource,
     observe::{Observed, PodView},
     plan::{
         Plan,
         membership::data_loss,
-        recovery::advice::{SAVE_DATA_FIRST_HINT, restore_request_for_outage},
+        recovery::{
+            advice::{SAVE_DATA_FIRST_HINT, restore_request_for_outage},
+            quorum_loss::outage_start,
+        },
         restore,
     },
     resources::{member_config, stateful_set::DISCARDED_RESTORE_MARKER},

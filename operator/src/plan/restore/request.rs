@@ -6,13 +6,15 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::in_place::pending_restore_wait_reason;
 use crate::{
     api::{
-        AVAILABLE, BackupWaitReason, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
+        BackupWaitReason, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
         restore_target::RestoreTarget,
     },
     cluster::identity::RESTORE_ANNOTATION,
     observe::{Observed, has_member_0_been_restored},
+    plan::{Waiting, recovery::quorum_loss::outage_start},
     validate::Desired,
 };
 
@@ -22,6 +24,9 @@ const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// How long a restore request may wait to start before it expires. Long enough for the pre-restore backup, which is
 /// retried for an hour. The limit also applies while the cluster is paused.
 const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
+
+/// How long the pod of the pre-restore backup may take to start while the target revision is ahead of the cluster.
+const STORE_CHECK_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// The tolerance for matching the timestamp in a restore request to the start of the current outage. The timestamp can
 /// be slightly early, because the operator may suggest the request before the status records the outage.
@@ -64,9 +69,8 @@ pub(crate) fn rejection_message(
             "only external members responded, and checking the revision needs a managed member"
                 .to_owned()
         }
-        _ if serves => {
-            reject_if_target_in_future(observed, now).or_else(|| expiry_reason(recorded?, now))?
-        }
+        _ if serves => reject_if_target_in_future(desired, observed, now)
+            .or_else(|| expiry_reason(recorded?, now))?,
         _ => return None,
     };
     Some(format!(
@@ -86,12 +90,6 @@ fn find_rejection_in_conditions(observed: &Observed, annotation_value: &str) -> 
         .map(|it| it.message.clone())
 }
 
-pub(in crate::plan) fn outage_start(observed: &Observed) -> Option<Timestamp> {
-    let mut conditions = observed.status.conditions.iter();
-    let outage = conditions.find(|it| it.type_ == AVAILABLE && it.status == "False")?;
-    Some(outage.last_transition_time.0)
-}
-
 fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
     outage_start(observed)
         .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
@@ -105,26 +103,54 @@ fn is_target_revision_unverifiable(observed: &Observed) -> bool {
         && observed.others.reports().next().is_some()
 }
 
-fn reject_if_target_in_future(observed: &Observed, now: Timestamp) -> Option<String> {
+fn reject_if_target_in_future(
+    desired: &Desired,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<String> {
     match observed.restore_target()? {
         RestoreTarget::Time(time) => (time > now).then(|| {
             format!("target time {time} was in the future. Check the time zone in the request")
         }),
         RestoreTarget::Revision(revision) => {
-            let current = revision_upper_bound(observed)?;
-            // After a quorum recovery, the store may have revisions that the cluster has not reached again.
+            let current = revision_upper_bound(observed).filter(|it| revision > *it)?;
             let reason = observed.restore_request.as_ref()?.backup_reason;
-            let may_be_stored = observed.status.recoveries > 0
-                && reason != Some(BackupWaitReason::RestoreSourceUnusable);
-            let is_future = revision > current && !may_be_stored;
-            is_future.then(|| {
-                format!(
+            if observed.status.recoveries == 0
+                || reason == Some(BackupWaitReason::RestoreSourceUnusable)
+            {
+                return Some(format!(
                     "the requested revision did not exist yet, as the cluster had reached at most \
                      revision {current}"
-                )
-            })
+                ));
+            }
+            // After a quorum recovery, the store may have revisions that the cluster has not reached again.
+            let obstacle = store_check_obstacle(desired, observed, now)?;
+            Some(format!(
+                "the cluster had only reached revision {current}, and a revision from before a \
+                 quorum recovery can be restored only without delay. The cause of the delay was \
+                 \"{obstacle}\""
+            ))
         }
     }
+}
+
+/// Returns what delays the restore, or the pre-restore backup that checks whether the store has the target revision.
+/// During such a delay the cluster could reach a mistyped revision, which would then pass that check.
+fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
+    if desired.paused {
+        return Some("spec.paused is true".to_owned());
+    }
+    let Waiting::RestorePending { why, fault } = pending_restore_wait_reason(desired, observed)?
+    else {
+        return None;
+    };
+    let requested_at =
+        current_restore_request_status(observed).and_then(|it| it.requested_at.as_ref());
+    let is_overdue =
+        requested_at.is_some_and(|it| now.duration_since(it.0) > STORE_CHECK_START_TIMEOUT);
+    let reason = observed.restore_request.as_ref()?.backup_reason;
+    let is_backup_stuck = reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue);
+    (fault || is_backup_stuck).then_some(why)
 }
 
 /// Returns the highest revision that the cluster can have reached. Uses a follower's database if the leader is external
