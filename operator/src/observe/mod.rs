@@ -501,11 +501,7 @@ impl Observed {
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match (in_the_way, self.refused_pods.get(&ordinal)) {
                 (Some(it), _) => {
-                    let advice = it.orphan_advice();
-                    format!(
-                        "a pod named {} already exists and belongs to {}{advice}",
-                        it.name, it.owner
-                    )
+                    format!("a pod named {} already exists and belongs to {}", it.name, it.owner)
                 }
                 (None, Some(why)) => format!("Kubernetes rejected its pod: {why}"),
                 (None, None) => "it has no pod".to_owned(),

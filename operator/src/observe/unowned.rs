@@ -41,23 +41,8 @@ use crate::{
 pub struct UnownedObject {
     pub kind: String,
     pub name: String,
-    /// Description of the object's owner, for messages.
+    /// Description of the object's owner, for messages. It ends a sentence, and advice may follow it.
     pub owner: String,
-}
-
-/// The suffix of [`UnownedObject::owner`] for an object whose EtcdCluster was deleted with `--cascade=orphan`.
-const ORPHANED_OWNER_SUFFIX: &str = "which was deleted with `--cascade=orphan`";
-
-impl UnownedObject {
-    /// Returns the sentences to append to a message if an earlier EtcdCluster orphaned the object. Empty otherwise.
-    pub(crate) fn orphan_advice(&self) -> &'static str {
-        if !self.owner.ends_with(ORPHANED_OWNER_SUFFIX) {
-            return "";
-        }
-        ". The earlier cluster's members may still be running unmanaged. To keep their data, \
-         create an EtcdCluster with another name that joins them (spec.bootstrap.join) or \
-         restores their backup (spec.bootstrap.restore)"
-    }
 }
 
 /// Label on the PVCs of `etcd-k8s-operator`, another operator with an EtcdCluster kind in the same API group.
@@ -240,12 +225,12 @@ fn to_unowned_object<K: Resource<DynamicType = ()>>(
     }
     let owner = match (owners.first(), object.labels().get(CLUSTER_UID_LABEL)) {
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
-        (None, Some(uid)) => {
-            format!(
-                "an earlier EtcdCluster {} with UID {uid}, {ORPHANED_OWNER_SUFFIX}",
-                identity.name
-            )
-        }
+        (None, Some(uid)) => format!(
+            "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
+             Its members may still be running: an EtcdCluster with another name can join them \
+             (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
+            identity.name
+        ),
         (None, None) => "an unknown owner".to_owned(),
     };
     Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })

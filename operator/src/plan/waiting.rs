@@ -532,13 +532,12 @@ impl Waiting {
                      the recorded cluster, or create an EtcdCluster with another name to start over"
                 ),
             ),
-            Self::NotOurs(object @ UnownedObject { kind, name, owner }) => (
+            Self::NotOurs(UnownedObject { kind, name, owner }) => (
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
                     "a {kind} named {name} already exists and belongs to {owner}. The operator leaves \
-                     that object unchanged and creates nothing. Give this EtcdCluster another name{}",
-                    object.orphan_advice()
+                     that object unchanged and creates nothing. Give this EtcdCluster another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
