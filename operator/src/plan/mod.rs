@@ -48,6 +48,7 @@ pub(crate) use pods::{
     maintenance::must_defer_maintenance, rollout::is_rendered_by_newer_operator,
 };
 pub use precondition::Precondition;
+pub use recovery::advice::STOP_EXTERNAL_MEMBERS_STEP;
 pub(crate) use recovery::approval::{highest_commit_index, is_recovery_approval_expired};
 pub use recovery::quorum_loss::{QuorumLoss, Survivor};
 pub use restore::RestoreStep;

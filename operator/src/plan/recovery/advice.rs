@@ -22,6 +22,9 @@ use crate::{
     validate::Desired,
 };
 
+/// The manual step that the conditions ask for if a running external member blocks a quorum recovery.
+pub const STOP_EXTERNAL_MEMBERS_STEP: &str = "stop the external members permanently";
+
 const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this cluster serve requests. If no \
      client has used the cluster, you can instead delete the EtcdCluster and its PVCs, and create \
      the EtcdCluster again";
@@ -158,7 +161,7 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advic
     let message = format!(
         "the external member {} still runs and may have the newest data, but the operator cannot \
          log in to it. If the other voters cannot be brought back: (1) save that member's data \
-         directory, (2) stop the external members permanently, (3) delete any Service that routes \
+         directory, (2) {STOP_EXTERNAL_MEMBERS_STEP}, (3) delete any Service that routes \
          their client URLs to this cluster. Then check the status for the next command",
         voter.name
     );
@@ -177,7 +180,7 @@ fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> 
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let newest = voters.max_by_key(|(_, report)| report.raft_index);
-    let stop = "stop the external members permanently. Then check the status for the next command";
+    let stop = format!("{STOP_EXTERNAL_MEMBERS_STEP}. Then check the status for the next command");
     // An external learner also blocks the recovery, but is not a recovery source.
     let newest_index = newest.map_or(0, |(_, report)| report.raft_index);
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);

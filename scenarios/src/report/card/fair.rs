@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use super::offered::{first_operator_specific_line, wait_instead_of_expectation};
-use crate::scenario::{Action, Expectation, Instruction, Scenario, Span};
+use crate::scenario::{
+    Action, Expectation, Instruction, Scenario, Span, actions::manual_changes::DELETE_PVCS,
+};
 
 /// The time added to every timeout when operators are scored against each other. It is more than twice the time that
 /// the slowest known operator needs to add two members.
@@ -33,7 +35,7 @@ pub fn is_scored_by_default(scenario: &Scenario) -> bool {
         Instruction::Do(Action::Strike(it)) => {
             it.fault.definition().words.contains("another version")
         }
-        Instruction::Do(Action::User(it)) => it.row.words == "delete all PVCs",
+        Instruction::Do(Action::User(it)) => it.row.words == DELETE_PVCS.words,
         other => matches!(other, Instruction::Expect(Expectation::StatusNames { .. })),
     };
     first_operator_specific_line(scenario).is_none()
@@ -85,4 +87,24 @@ fn relax_instruction(instruction: Instruction, extra_time: Duration) -> Vec<Inst
 
 fn span_from_duration(duration: Duration) -> Option<Span> {
     Span::from_millis(u64::try_from(duration.as_millis()).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::parse;
+
+    #[test]
+    fn scenarios_with_operator_specific_steps_are_not_scored() {
+        let is_scored = |line: &str| {
+            let text = format!(
+                "cluster demo: size 3, version 3.5.21\nstep \"a\"\n  create the cluster\n  \
+                 expect 3 members within 60s\n  {line}\n"
+            );
+            is_scored_by_default(&parse(&text).expect("a valid scenario"))
+        };
+        assert!(is_scored("run two operators for 10s"));
+        assert!(!is_scored("run a second operator of another version for 10s"));
+        assert!(!is_scored("delete all PVCs"));
+    }
 }

@@ -6,7 +6,7 @@ use chaos::{
     Observation, json_path,
     observation::{ObservedCluster, ObservedPod},
 };
-use operator::cluster::identity::RESTORE_ANNOTATION;
+use operator::{cluster::identity::RESTORE_ANNOTATION, plan::STOP_EXTERNAL_MEMBERS_STEP};
 use serde_json::{Value, json};
 
 use self::ExpectationProgress::{DeadEnd, Done, Waiting};
@@ -229,7 +229,7 @@ impl ScenarioRun<'_> {
         let has_external_copy = observed.others.iter().any(|pod| pod.member.is_some());
         if (reason == "QuorumLost" || reason == "MembershipUnknown" && oracles.is_damaged)
             && has_external_copy
-            && advice::mentions_manual_step(resource, "stop the external members")
+            && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_STEP)
         {
             let why = "the status asks the user to stop the external members by hand, which this test \
                  does not do";
