@@ -9,6 +9,8 @@
 mod backup_slots;
 mod backups;
 mod certificates;
+mod context;
+mod crd_compatibility;
 mod desired_state;
 mod event_recorder;
 mod events;
@@ -49,6 +51,7 @@ use crate::{
     metrics::{Metrics, OperatorState},
 };
 use backup_slots::BackupSlots;
+use context::ReconcileContext;
 use leader_election::{LeaderElectionConfig, LeaderElector};
 
 pub use crate::compat::controller::*;
@@ -58,7 +61,7 @@ pub(crate) use member_setup::detect_member_config_change;
 pub use reconcile_failed::ReconcileFailed;
 pub use shard::ShardSelectors;
 pub(crate) use watches::MANAGED_BY_SELECTOR;
-use worker::{ReconcileContext, SharedControllerState};
+use worker::SharedControllerState;
 
 /// Runtime configuration of the operator.
 #[derive(Clone, Debug)]

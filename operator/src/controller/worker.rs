@@ -10,22 +10,22 @@ use futures::{
     future::{Shared, join},
     stream::select_all,
 };
-use kube::runtime::{events::Reporter, reflector::Store};
+use kube::runtime::events::Reporter;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::{
-    Options, ReconcileFailed,
+    Options, ReconcileContext, ReconcileFailed,
     backup_slots::BackupSlots,
     backups,
+    crd_compatibility::CrdCompatibility,
     event_recorder::BoundedRecorder,
-    queue::{Requeue, WorkQueue},
+    queue::Requeue,
     reconcile::reconcile_cluster,
     shard::{Shard, reconcile_ownership, take_over_clusters},
-    status_patch::CrdCompatibility,
     stopped_members::report_stopped_members,
     users::report_orphaned_users,
-    watches::{BackupWatches, ClusterWatches, SecretVersions, watch_backups},
+    watches::{BackupWatches, ClusterWatches, watch_backups},
 };
 use crate::{
     api::EtcdCluster,
@@ -34,8 +34,7 @@ use crate::{
     error::error_chain_to_string,
     k8s::lease_guard::LeaseGuard,
     memory::{FleetRollout, ReconcileMemory, cluster_key},
-    metrics::QueueGauges,
-    observe::{CachesClosed, CachesSynced, ClusterIndexes, ConnectionPool, ObjectCaches},
+    observe::{CachesClosed, CachesSynced, ConnectionPool},
     resources::FIELD_MANAGER,
     validate::cluster_identity,
 };
@@ -51,42 +50,12 @@ const RECONCILE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const MIN_DELAY_AFTER_ERROR: Duration = Duration::from_millis(100);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The target rate of periodic reconciles, summed over all idle clusters. The rate is limited because each reconcile
-/// opens TLS connections. This does not delay failure detection: a failed kubelet probe changes the pod's status, which
-/// triggers a reconcile.
-const IDLE_RECONCILES_PER_SECOND: f64 = 50.0;
-/// The longest interval between reconciles of an idle cluster. Even with jitter, it must stay below the 5 minutes after
-/// which the `EtcdReconcileStalled` alert fires.
-const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(200);
-
 /// The state that the controllers of all watched namespaces share while this operator is the leader.
 pub(super) struct SharedControllerState<'a> {
     pub(super) backend: &'a Backend,
     pub(super) lease: LeaseGuard,
     pub(super) rollout: FleetRollout,
     pub(super) backup_slots: BackupSlots,
-}
-
-pub(super) struct ReconcileContext {
-    pub(super) backend: Backend,
-    pub(super) options: Options,
-    /// Event recorder. All reconciles share it, so that repeated events are aggregated.
-    pub(super) events: BoundedRecorder,
-    pub(super) clusters: Store<EtcdCluster>,
-    pub(super) stores: ObjectCaches,
-    pub(super) indexes: ClusterIndexes,
-    pub(super) secrets: SecretVersions,
-    pub(super) queue: WorkQueue,
-    pub(super) gauges: Arc<QueueGauges>,
-    pub(super) shard: Arc<Shard>,
-    pub(super) backup_slots: BackupSlots,
-    pub(super) connections: ConnectionPool,
-    pub(super) memory: ReconcileMemory,
-    /// Checks that this operator still holds the leader election Lease before each change to etcd. The Kubernetes
-    /// client makes the same check for its own writes.
-    pub(super) lease: LeaseGuard,
-    /// Tracks whether the installed CRD is older than this operator; see [`super::status_patch`].
-    pub(super) old_crd: CrdCompatibility,
 }
 
 impl ReconcileContext {
@@ -115,18 +84,6 @@ impl ReconcileContext {
         }
     }
 
-    /// Returns the interval between periodic reconciles of an idle cluster in `namespace`.
-    pub(super) fn idle_reconcile_interval(&self, namespace: &str) -> Duration {
-        let seconds = self.queue.cluster_count_for_poll_interval(namespace) as f64
-            / IDLE_RECONCILES_PER_SECOND;
-        let needed = Duration::from_secs_f64(seconds).min(MAX_IDLE_INTERVAL);
-        if needed <= self.options.look_every {
-            return self.options.look_every;
-        }
-        // The jitter spreads out clusters that were all reconciled together at startup.
-        needed.mul_f64(0.75 + 0.5 * fastrand::f64()).max(self.options.look_every)
-    }
-
     /// Whether the cluster has started and has pods, but none of them is ready.
     fn is_cluster_down(&self, key: &ClusterKey) -> bool {
         let cluster = self.shard.cached_cluster(key);
@@ -134,12 +91,6 @@ impl ReconcileContext {
         let identity = cluster.and_then(|it| cluster_identity(&it, &self.options.domain).ok());
         let pods = identity.map(|it| self.stores.member_pods(&it)).unwrap_or_default();
         !pods.is_empty() && pods.values().all(|pod| !pod.is_served)
-    }
-
-    pub(super) fn forget_cluster(&self, cluster: &ClusterKey) {
-        self.memory.forget_cluster(cluster);
-        self.backup_slots.release(cluster);
-        self.options.metrics.forget_cluster(cluster);
     }
 
     fn backup_context(

@@ -9,6 +9,8 @@
 //! Invariants: two shards never act on one cluster at the same time, even if their selectors overlap. Every change of
 //! `status.shardLease` has the `resourceVersion` as a precondition.
 
+mod ownership;
+mod pending_takeovers;
 mod takeover;
 
 use std::{
@@ -28,13 +30,15 @@ use serde_json::json;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::{Options, ReconcileContext, ReconcileFailed, queue::Requeue};
+use super::Options;
 use crate::{
     api::EtcdCluster,
     cluster::identity::{ClusterKey, DRILL_ANNOTATION},
     memory::cluster_key,
     resources::FIELD_MANAGER,
 };
+pub(super) use ownership::reconcile_ownership;
+use pending_takeovers::PendingTakeovers;
 pub(super) use takeover::take_over_clusters;
 
 /// The value of `status.shardLease` after one shard has released a cluster and before another has claimed it.
@@ -42,7 +46,6 @@ const UNCLAIMED_SHARD_LEASE_VALUE: &str = "none";
 /// The field manager of `status.shardLease`. The other status fields use another manager, so that applying them neither
 /// sets nor removes `shardLease`.
 const SHARD_FIELD_MANAGER: &str = "etcd-operator-shard";
-const CLUSTER_RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
 const OUTDATED_CRD_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Selects the clusters of one shard. A cluster must match both selectors.
@@ -78,7 +81,7 @@ pub(super) struct Shard {
     /// The namespaces that match the namespace selector, if there is one.
     namespaces: Option<Store<PartialObjectMeta<Namespace>>>,
     state: Mutex<ShardState>,
-    takeovers: takeover::PendingTakeovers,
+    takeovers: PendingTakeovers,
 }
 
 #[derive(Default)]
@@ -226,61 +229,6 @@ impl Shard {
     fn lock(&self) -> MutexGuard<'_, ShardState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Claims or releases `cluster` if it is moving between shards. Returns `None` if this shard manages the cluster, so
-/// the caller should reconcile it. Otherwise returns the time to check again.
-pub(super) async fn reconcile_ownership(
-    cluster: &EtcdCluster,
-    context: &ReconcileContext,
-) -> Result<Option<Requeue>, ReconcileFailed> {
-    let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
-    let ownership = shard.decide_ownership(cluster);
-    if ownership != ShardOwnershipDecision::Release {
-        shard.clear_pending_release(&key);
-    }
-    let is_unmanaged = !matches!(
-        ownership,
-        ShardOwnershipDecision::Manage
-            | ShardOwnershipDecision::Ignore
-            | ShardOwnershipDecision::Release
-    );
-    if context.gauges.set_awaiting_shard(&key, is_unmanaged)
-        && ownership == ShardOwnershipDecision::Unmanaged
-    {
-        let ((namespace, name), lease) = (&key, cluster.shard_lease());
-        info!(
-            namespace,
-            cluster = name,
-            lease,
-            "this operator does not manage the cluster. Make sure that the cluster matches the \
-             label selectors of a running operator shard"
-        );
-    }
-    match ownership {
-        ShardOwnershipDecision::Manage => return Ok(None),
-        ShardOwnershipDecision::Ignore | ShardOwnershipDecision::Unmanaged => {
-            context.forget_cluster(&key);
-            return Ok(Some(Requeue::OnChange));
-        }
-        ShardOwnershipDecision::Release => {
-            context.forget_cluster(&key);
-            shard.release_cluster_if_idle(kube, cluster).await.map_err(ReconcileFailed::Status)?;
-            return Ok(Some(Requeue::After(CLUSTER_RELEASE_RETRY_DELAY)));
-        }
-        ShardOwnershipDecision::Claim | ShardOwnershipDecision::AwaitRelease(_)
-            if shard.is_crd_outdated() => {}
-        ShardOwnershipDecision::Claim => {
-            shard.claim_cluster(kube, cluster).await.map_err(ReconcileFailed::Status)?
-        }
-        ShardOwnershipDecision::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
-    }
-    let delay = context.memory.next_backoff_delay(
-        cluster,
-        "shard".to_owned(),
-        context.idle_reconcile_interval(&key.0),
-    );
-    Ok(Some(Requeue::After(delay)))
 }
 
 #[derive(PartialEq, Eq)]

@@ -6,24 +6,16 @@
 //!
 //! A running shard keeps renewing its Lease, so no takeover happens. That shard releases the clusters itself.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use kube::Client;
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
 use super::{Shard, ShardOwnershipDecision};
 use crate::{
     api::EtcdCluster,
-    cluster::identity::ClusterKey,
     controller::{
         ReconcileContext,
         leader_election::{LeaderElectionConfig, LeaderElector},
@@ -35,24 +27,6 @@ const TAKEOVER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for another shard to release a cluster before logging a warning. It normally takes seconds.
 const TAKEOVER_WARNING_DELAY: Duration = Duration::from_secs(60);
 const MAX_CONCURRENT_TAKEOVERS: usize = 16;
-
-/// The clusters that match this shard's selectors but still belong to other shards, keyed by the owner's Lease.
-#[derive(Default)]
-pub(super) struct PendingTakeovers {
-    clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,
-    added: Notify,
-}
-
-impl PendingTakeovers {
-    pub(super) fn add(&self, lease: String, cluster: ClusterKey) {
-        self.lock().entry(lease).or_default().insert(cluster);
-        self.added.notify_one();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<ClusterKey>>> {
-        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 impl Shard {
     /// Returns the clusters that this shard is waiting to take over from the shard that uses `lease`. Also drops

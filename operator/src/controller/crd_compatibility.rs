@@ -1,0 +1,79 @@
+//! Tracks which status fields the installed CRD lacks, judging by the writes that the API server has rejected.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::api::{EtcdClusterStatus, JoinStatus};
+
+/// How long the operator omits status fields that an outdated CRD rejected, before it tries to write them again.
+const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Tracks when the API server last rejected status fields that the installed CRD lacks.
+#[derive(Default)]
+pub(super) struct CrdCompatibility {
+    /// The last time that a status write failed because the installed CRD is from the operator's first release.
+    post_first_release_fields: LastStatusRejectionTime,
+    /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
+    /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
+    restore_fields: LastStatusRejectionTime,
+}
+
+impl CrdCompatibility {
+    /// Whether the installed CRD is from the operator's first release, judging by a recently rejected status write.
+    pub(super) fn is_first_release_crd(&self) -> bool {
+        self.post_first_release_fields.is_recent()
+    }
+
+    /// Whether the installed CRD lacks `status.restore` or a field of similar age, judging by a recently rejected write.
+    pub(super) fn is_missing_restore_fields(&self) -> bool {
+        self.restore_fields.is_recent()
+    }
+
+    /// Handles a status write that an outdated CRD rejected. Returns `status` without its newest fields, for the retry.
+    pub(super) fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
+        if !status.join.is_empty() {
+            // `join` is rarely set. Recording this rejection would strip supported fields from every cluster.
+            return EtcdClusterStatus { join: JoinStatus::default(), ..status.clone() };
+        }
+        let without_restore = status.clone().without_restore_fields();
+        let (refused, reduced) = if without_restore != *status {
+            (&self.restore_fields, without_restore)
+        } else if let Some(reduced) = status.without_member_rebootstrap_flags() {
+            // `beganAgain` is rarely set. Recording this rejection would strip supported fields from every cluster.
+            return reduced;
+        } else {
+            (&self.post_first_release_fields, status.clone().pruned_for_oldest_crd())
+        };
+        if refused.record_rejection() {
+            warn!(
+                "the CRD is older than this operator, so some status fields are omitted. Install \
+                 the new CRD with \
+                 `operator crd | kubectl apply --server-side --force-conflicts -f -`"
+            );
+        }
+        reduced
+    }
+}
+
+#[derive(Default)]
+struct LastStatusRejectionTime(Mutex<Option<Instant>>);
+
+impl LastStatusRejectionTime {
+    fn is_recent(&self) -> bool {
+        self.lock().is_some_and(|at| at.elapsed() < CRD_RECHECK_INTERVAL)
+    }
+
+    /// Records a rejection, and returns whether it is the first one.
+    fn record_rejection(&self) -> bool {
+        self.lock().replace(Instant::now()).is_none()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,69 @@
+//! The first step of a reconcile: claims or releases a cluster that is moving between shards.
+
+use std::time::Duration;
+
+use tracing::info;
+
+use super::ShardOwnershipDecision;
+use crate::{
+    api::EtcdCluster,
+    controller::{ReconcileContext, ReconcileFailed, queue::Requeue},
+    memory::cluster_key,
+};
+
+const CLUSTER_RELEASE_RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// Claims or releases `cluster` if it is moving between shards. Returns `None` if this shard manages the cluster, so
+/// the caller should reconcile it. Otherwise returns the time to check again.
+pub(in crate::controller) async fn reconcile_ownership(
+    cluster: &EtcdCluster,
+    context: &ReconcileContext,
+) -> Result<Option<Requeue>, ReconcileFailed> {
+    let (shard, kube, key) = (&context.shard, &context.backend.kube, cluster_key(cluster));
+    let ownership = shard.decide_ownership(cluster);
+    if ownership != ShardOwnershipDecision::Release {
+        shard.clear_pending_release(&key);
+    }
+    let is_unmanaged = !matches!(
+        ownership,
+        ShardOwnershipDecision::Manage
+            | ShardOwnershipDecision::Ignore
+            | ShardOwnershipDecision::Release
+    );
+    if context.gauges.set_awaiting_shard(&key, is_unmanaged)
+        && ownership == ShardOwnershipDecision::Unmanaged
+    {
+        let ((namespace, name), lease) = (&key, cluster.shard_lease());
+        info!(
+            namespace,
+            cluster = name,
+            lease,
+            "this operator does not manage the cluster. Make sure that the cluster matches the \
+             label selectors of a running operator shard"
+        );
+    }
+    match ownership {
+        ShardOwnershipDecision::Manage => return Ok(None),
+        ShardOwnershipDecision::Ignore | ShardOwnershipDecision::Unmanaged => {
+            context.forget_cluster(&key);
+            return Ok(Some(Requeue::OnChange));
+        }
+        ShardOwnershipDecision::Release => {
+            context.forget_cluster(&key);
+            shard.release_cluster_if_idle(kube, cluster).await.map_err(ReconcileFailed::Status)?;
+            return Ok(Some(Requeue::After(CLUSTER_RELEASE_RETRY_DELAY)));
+        }
+        ShardOwnershipDecision::Claim | ShardOwnershipDecision::AwaitRelease(_)
+            if shard.is_crd_outdated() => {}
+        ShardOwnershipDecision::Claim => {
+            shard.claim_cluster(kube, cluster).await.map_err(ReconcileFailed::Status)?
+        }
+        ShardOwnershipDecision::AwaitRelease(lease) => shard.takeovers.add(lease, key.clone()),
+    }
+    let delay = context.memory.next_backoff_delay(
+        cluster,
+        "shard".to_owned(),
+        context.idle_reconcile_interval(&key.0),
+    );
+    Ok(Some(Requeue::After(delay)))
+}

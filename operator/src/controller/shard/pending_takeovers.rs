@@ -1,0 +1,28 @@
+//! The clusters that this shard is waiting to take over from other shards.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use tokio::sync::Notify;
+
+use crate::cluster::identity::ClusterKey;
+
+/// The clusters that match this shard's selectors but still belong to other shards, keyed by the owner's Lease.
+#[derive(Default)]
+pub(super) struct PendingTakeovers {
+    clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,
+    pub(super) added: Notify,
+}
+
+impl PendingTakeovers {
+    pub(super) fn add(&self, lease: String, cluster: ClusterKey) {
+        self.lock().entry(lease).or_default().insert(cluster);
+        self.added.notify_one();
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<ClusterKey>>> {
+        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
