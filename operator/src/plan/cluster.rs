@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::SignedDuration;
+
 use super::QuorumGate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
@@ -13,6 +15,9 @@ use crate::{etcd::Member, observe::Observed, validate::Desired};
 /// Waiting for a learner to catch up avoids promotions that etcd would reject. etcd requires 90 % of the leader's
 /// index.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
+
+/// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
+pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.
 pub(super) struct Cluster<'a> {

@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{QuorumError, QuorumLoss, recovery::advice::capitalize};
+use super::{QuorumError, QuorumLoss};
 use crate::{
     api::{
         FENCED_ANNOTATION,
@@ -578,6 +578,13 @@ impl fmt::Display for Waiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.describe(|message| f.write_fmt(message)).2
     }
+}
+
+/// Converts the first letter to upper case, so that `text` can follow another sentence.
+pub(super) fn capitalize(text: &str) -> String {
+    let mut chars = text.chars();
+    let first = chars.next().map(|it| it.to_ascii_uppercase());
+    first.into_iter().chain(chars).collect()
 }
 
 fn parenthesized_suffix(trouble: &Option<String>) -> String {

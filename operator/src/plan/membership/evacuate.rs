@@ -15,6 +15,7 @@ use crate::{
         outcome::RuleOutcome,
         pods::{fence, lost_ca},
         recovery::advice,
+        waiting::capitalize,
     },
     validate::Desired,
 };
@@ -187,7 +188,7 @@ pub(in crate::plan) fn manual_repair_advice(
         (!pod.terminating && would_pod_deletion_lose_data(desired, observed, ordinal))
             .then_some((ordinal, why))
     })?;
-    let advice = advice::capitalize(&advice::save_data_advice(desired, observed, ordinal));
+    let advice = capitalize(&advice::save_data_advice(desired, observed, ordinal));
     let member = desired.identity.member_name(ordinal);
     Some(Waiting::VoterUnhealthy { member, why: format!("{why}. {advice}") })
 }

@@ -9,11 +9,13 @@
 
 use jiff::Timestamp;
 
-use super::{evacuate, shrink::DEAD_MEMBER_TIMEOUT, steps};
+use super::{evacuate, steps};
 use crate::{
     etcd::{Member, MemberStatusResponse},
     plan::{
-        Action, Cluster, RemovalReason, Waiting, effective_spec,
+        Action, Cluster, RemovalReason, Waiting,
+        cluster::DEAD_MEMBER_TIMEOUT,
+        effective_spec,
         outcome::RuleOutcome,
         pods::{fence, maintenance, rollout},
         storage::outdated_volumes as volumes,
@@ -76,7 +78,7 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
     };
     // An extra member on an outdated PVC does not wait for the claim template, whose update a policy may forbid.
     let is_surplus = volumes::is_claim_template_outdated(cluster.desired, cluster.observed)
-        && has_outdated_volume(cluster, cluster.desired.size)
+        && volumes::has_outdated_volume(cluster, cluster.desired.size)
         && cluster.gate.unhealthy_voters().next().is_none();
     u32::try_from(cluster.members.len()) == Ok(cluster.desired.size + 1)
         && !is_surplus
@@ -86,13 +88,8 @@ pub(in crate::plan) fn needs_spare_member(cluster: &Cluster<'_>, now: Timestamp)
         && !cluster.voters().any(is_down_for_long)
 }
 
-pub(in crate::plan) fn has_outdated_volume(cluster: &Cluster<'_>, ordinal: u32) -> bool {
-    let claim = cluster.observed.claims.get(&ordinal);
-    claim.is_some_and(|claim| volumes::is_outdated(cluster.desired, claim))
-}
-
 fn voters_with_outdated_pvc<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = (u32, &'a Member)> {
-    cluster.voters().filter(|(ordinal, _)| has_outdated_volume(cluster, *ordinal))
+    cluster.voters().filter(|(ordinal, _)| volumes::has_outdated_volume(cluster, *ordinal))
 }
 
 /// Whether a voter's PVC must be replaced and nothing blocks that, such as an invalid spec or a `NOSPACE` alarm.

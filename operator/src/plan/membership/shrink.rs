@@ -10,14 +10,12 @@ use crate::{
     etcd::Member,
     observe::{ClaimView, DroppedMemberDataRetention, PodView},
     plan::{
-        Action, Cluster, RemovalReason, Waiting, drain, outcome::RuleOutcome, pods::fence,
-        quorum_size, recovery::recover, storage::outdated_volumes,
+        Action, Cluster, RemovalReason, Waiting, cluster::DEAD_MEMBER_TIMEOUT, drain,
+        outcome::RuleOutcome, pods::fence, quorum_size, recovery::recover,
+        storage::outdated_volumes,
     },
     validate::Desired,
 };
-
-/// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
-pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// Plans the removal of one surplus member. A leader transfers leadership first.
 pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {

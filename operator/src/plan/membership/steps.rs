@@ -2,8 +2,10 @@
 //!
 //! Invariants: a leader transfers leadership before it is removed.
 
-use super::{external_removal, replace_volumes};
-use crate::plan::{Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome};
+use super::external_removal;
+use crate::plan::{
+    Action, Cluster, QuorumError, Waiting, outcome::RuleOutcome, storage::outdated_volumes,
+};
 
 /// Adds a learner at the lowest free ordinal. May first wait for a former member's pod and PVC to be deleted.
 pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
@@ -68,7 +70,7 @@ pub(in crate::plan) fn next_leader(cluster: &Cluster<'_>, leaving: u64) -> Optio
     let candidates = voters.filter(|&(_, id)| id != leaving && cluster.gate.is_healthy(id));
     let applied = |id| cluster.observed.report_by_id(id).map_or(0, |report| report.applied_index);
     let stays = |ordinal| {
-        (!replace_volumes::has_outdated_volume(cluster, ordinal), ordinal < cluster.desired.size)
+        (!outdated_volumes::has_outdated_volume(cluster, ordinal), ordinal < cluster.desired.size)
     };
     candidates
         .max_by_key(|&(ordinal, id)| (stays(ordinal), applied(id), std::cmp::Reverse(ordinal)))

@@ -17,6 +17,7 @@ use crate::{
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
+        waiting::capitalize,
     },
     restorable::{BackupAndVolumeRevisions, RecoverySource, RestorableRevisions},
     validate::Desired,
@@ -479,13 +480,6 @@ pub(in crate::plan) fn restore_request_for_outage(
     let outage_time = outage_time.strftime("%Y%m%dT%H%M%SZ");
     let value = format!("{cluster}/{backup}/anyway/{OUTAGE_TIME_PREFIX}{outage_time}");
     Approval { annotation: RESTORE_ANNOTATION, value }
-}
-
-/// Converts the first letter to upper case, so that `text` can follow another sentence.
-pub(in crate::plan) fn capitalize(text: &str) -> String {
-    let mut chars = text.chars();
-    let first = chars.next().map(|it| it.to_ascii_uppercase());
-    first.into_iter().chain(chars).collect()
 }
 
 fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {

@@ -7,6 +7,7 @@ use crate::{
     cluster::defaults::database_capacity_bytes,
     k8s::quantity,
     observe::{ClaimView, DroppedMemberDataRetention, Observed},
+    plan::Cluster,
     resources::stateful_set::{LARGEST_SPEC_SIZE_ANNOTATION, PVC_REPLACEMENT_ALLOWED_ANNOTATION},
     validate::Desired,
 };
@@ -22,6 +23,11 @@ pub(in crate::plan) fn is_outdated(desired: &Desired, claim: &ClaimView) -> bool
     // A retained PVC is never deleted, so a new member would get it again.
     claim.kept != Some(DroppedMemberDataRetention::Claim)
         && (needs_storage_class_change(desired, claim) || is_oversized(desired, claim))
+}
+
+pub(in crate::plan) fn has_outdated_volume(cluster: &Cluster<'_>, ordinal: u32) -> bool {
+    let claim = cluster.observed.claims.get(&ordinal);
+    claim.is_some_and(|claim| is_outdated(cluster.desired, claim))
 }
 
 /// Whether `claim` must be replaced with a PVC of another StorageClass.
