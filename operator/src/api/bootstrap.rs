@@ -3,7 +3,7 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{EtcdCluster, SecretReference, Store, restore_target::RestoreTarget, schema};
+use super::{SecretReference, Store, restore_target::RestoreTarget, schema};
 
 /// Source of a new cluster's initial data.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -32,13 +32,6 @@ pub struct Join {
     /// `peer-ca.key` if the old members trust this cluster's peer CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretReference>,
-}
-
-impl EtcdCluster {
-    /// Returns the name in `spec.bootstrap.join.secretRef`.
-    pub(crate) fn join_secret_name(&self) -> Option<&str> {
-        Some(&self.spec.bootstrap.as_ref()?.join.as_ref()?.secret_ref.as_ref()?.name)
-    }
 }
 
 /// The source to restore from: an EtcdBackup in the same namespace, a cluster's backup in a store, or a snapshot file

@@ -218,6 +218,15 @@ impl EtcdCluster {
         let names = list.into_iter().flat_map(|names| names.split([',', ' ']));
         names.map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
+
+    pub(crate) fn shard_lease(&self) -> Option<&str> {
+        self.status.as_ref()?.shard_lease.as_deref()
+    }
+
+    /// Returns the name in `spec.bootstrap.join.secretRef`.
+    pub(crate) fn join_secret_name(&self) -> Option<&str> {
+        Some(&self.spec.bootstrap.as_ref()?.join.as_ref()?.secret_ref.as_ref()?.name)
+    }
 }
 
 /// A fingerprint of an EtcdCluster's desired state. It changes when the spec is edited, or when the cluster is paused,

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AVAILABLE, BackupStatus, EtcdCluster, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy,
-    TlsStatus, schema,
+    AVAILABLE, BackupStatus, REASON_BOOTSTRAPPING, RestoreStatus, RetentionPolicy, TlsStatus,
+    schema,
 };
 
 /// Observed state of the etcd cluster.
@@ -125,12 +125,6 @@ pub struct PendingApproval {
     pub value: Option<String>,
     /// Machine-readable reason why approval is needed. For details, see the status condition with the same `reason`.
     pub reason: String,
-}
-
-impl EtcdCluster {
-    pub(crate) fn shard_lease(&self) -> Option<&str> {
-        self.status.as_ref()?.shard_lease.as_deref()
-    }
 }
 
 impl EtcdClusterStatus {
