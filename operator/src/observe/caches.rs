@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use super::{
     AgentPod, AgentState, CompressedObject, LatestBackupTracker, LiveObjects, LogArchiverPodView,
     Observed, PodView, agent_pod_view,
-    indexes::{ClaimIndex, ClusterIndexes},
+    indexes::{ClaimIndex, ClusterIndexes, cluster_name_of_pvc, cluster_name_of_user},
     retained_claims::{belongs_to_other_cluster, claim_prefix_for_uid},
     seeds::seed_pod_views,
     unowned, views,
@@ -32,7 +32,7 @@ use super::{
 use crate::{
     api::{EtcdCluster, EtcdUser},
     cluster::identity::{ClusterIdentity, START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
-    k8s::object::NamespacedResource,
+    k8s::{indexed_store::IndexedStore, object::NamespacedResource},
     resources::{
         backup::{
             agent_pod::{PEER_URL_ANNOTATION, restore_pod_name},
@@ -76,6 +76,16 @@ pub struct CachesClosed;
 
 /// The future returned by [`ObjectCaches::wait_until_synced`]. It fails when the operator is shutting down.
 pub type CachesSynced = Shared<BoxFuture<'static, Result<(), CachesClosed>>>;
+
+impl ClusterIndexes {
+    /// Builds the indexes once from the current content of `caches`. They do not follow later changes.
+    pub(crate) fn from_current_objects(caches: &ObjectCaches) -> Self {
+        Self {
+            claims: IndexedStore::from_current_objects(&caches.claims, cluster_name_of_pvc),
+            users: IndexedStore::from_current_objects(&caches.users, cluster_name_of_user),
+        }
+    }
+}
 
 impl ObjectCaches {
     /// Returns a future that completes once the required caches have synced. Call this once and give each waiter a

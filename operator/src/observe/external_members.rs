@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    ConnectionPool, JoinTargetAccess, Observed,
+    ConnectionPool, JoinTarget, JoinTargetAccess, JoinTargetCluster, JoinTargetMember, Observed,
     connections::parse_endpoint,
     parse_member_id,
     status_request::{MIN_UNHEALTHY_MEMBER_TIMEOUT, STATUS_TIMEOUT, StatusError},
@@ -50,37 +50,6 @@ pub struct ExternalMembers {
     pub reach_is_unknown: bool,
     /// The existing etcd cluster that `spec.bootstrap.join` names. `None` after the join.
     pub host: Option<JoinTarget>,
-}
-
-/// The existing etcd cluster that `spec.bootstrap.join` names.
-#[derive(Clone, Debug, PartialEq)]
-pub struct JoinTarget {
-    /// Client URLs from `spec.bootstrap.join.endpoints`.
-    pub endpoints: Vec<String>,
-    /// The cluster found at the endpoints, or why none was found.
-    pub found: Result<JoinTargetCluster, String>,
-}
-
-/// The observed state of a running etcd cluster that is to be joined.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct JoinTargetCluster {
-    pub id: u64,
-    pub members: Vec<Member>,
-    /// Status or error of each member, by member ID.
-    pub says: BTreeMap<u64, Result<JoinTargetMember, String>>,
-    /// Whether etcd authentication is enabled.
-    pub authenticates: bool,
-    pub access: JoinTargetAccess,
-}
-
-/// The observed state of one member of a cluster that is to be joined.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JoinTargetMember {
-    pub report: MemberStatusResponse,
-    /// The member's backend quota in bytes. Some etcd releases do not report it.
-    pub quota: Option<i64>,
-    /// Whether the operator can read `/metrics` at the member's client URL.
-    pub serves_metrics: bool,
 }
 
 /// If the value of the `remove-members` annotation ends with this, external members are removed without a backup.

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{ResourceExt, runtime::reflector::Lookup};
 
-use super::{CompressedObject, ObjectCaches};
+use super::CompressedObject;
 use crate::{
     api::{EtcdUser, MAX_USERS_PER_CLUSTER},
     cluster::identity::ClusterIdentity,
@@ -15,7 +15,7 @@ use crate::{
 
 pub(crate) type ClaimIndex = IndexedStore<CompressedObject<PersistentVolumeClaim>>;
 
-/// Indexes of [`ObjectCaches`], by namespace and cluster name.
+/// Indexes of [`ObjectCaches`](super::ObjectCaches), by namespace and cluster name.
 #[derive(Clone)]
 pub(crate) struct ClusterIndexes {
     pub(crate) claims: ClaimIndex,
@@ -30,14 +30,6 @@ pub(crate) struct ClusterUsers {
 }
 
 impl ClusterIndexes {
-    /// Builds the indexes once from the current content of `caches`. They do not follow later changes.
-    pub(crate) fn from_current_objects(caches: &ObjectCaches) -> Self {
-        Self {
-            claims: IndexedStore::from_current_objects(&caches.claims, cluster_name_of_pvc),
-            users: IndexedStore::from_current_objects(&caches.users, cluster_name_of_user),
-        }
-    }
-
     /// Returns the cluster's EtcdUsers, except those rejected for exceeding [`MAX_USERS_PER_CLUSTER`]. `None` until the
     /// cache has synced.
     pub(crate) fn users_within_limit(

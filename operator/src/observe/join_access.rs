@@ -2,13 +2,11 @@
 //!
 //! Invariants: the checks dial peer URLs and list etcd users, so they run only after `join_permission` allows the join.
 
-use std::collections::BTreeMap;
-
 use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::{
-    ConnectionPool, JoinTargetCluster, Observed,
+    ConnectionPool, JoinTargetAccess, JoinTargetCluster, Observed, PeerTlsProblem,
     connections::parse_endpoint,
     status_request::{STATUS_TIMEOUT, StatusError},
 };
@@ -20,32 +18,6 @@ use crate::{
     k8s::lookup::is_url_safe_object_name,
     tls::TlsClient,
 };
-
-/// The results of the checks of a join target's authentication and peer TLS.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinTargetAccess {
-    /// Whether authentication is enabled and the operator's credentials have the `root` role.
-    pub is_root: bool,
-    /// Whether the target cluster issues JWTs instead of simple tokens. `None` if the operator has no password.
-    pub issues_jwt: Option<bool>,
-    /// The etcd users in the target cluster that an operator created for EtcdUser objects.
-    pub managed_users: Vec<String>,
-    /// Whether the join Secret has `peer-ca.key`.
-    pub has_peer_ca_key: bool,
-    /// The members that a new member could not connect to over TLS, by ID.
-    pub peer_problems: BTreeMap<u64, PeerTlsProblem>,
-}
-
-/// Why a TLS connection to a peer URL failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PeerTlsProblem {
-    /// The member's certificate fails verification, for the given reason.
-    Untrusted(String),
-    /// The member rejects the new members' certificate.
-    Rejected,
-    /// The connection failed for the given reason, which leaves both certificates unchecked.
-    Unreachable(String),
-}
 
 /// Checks whether the cluster to be joined, `target`, accepts the operator's credentials and the peer certificates.
 ///

@@ -14,6 +14,7 @@ mod foreign_cluster;
 mod indexes;
 mod join_access;
 mod join_permission;
+mod join_target;
 mod kubernetes;
 mod live_pods;
 mod members;
@@ -75,11 +76,13 @@ pub(crate) use caches::fetch_uncached_objects;
 pub use caches::{CachesClosed, CachesSynced, ClusterObjects, ObjectCaches};
 pub use connections::{ConnectionPool, MemberEndpoint};
 pub use corruption::CorruptionVerdict;
-pub use external_members::{ExternalMembers, JoinTarget, JoinTargetCluster, JoinTargetMember};
+pub use external_members::ExternalMembers;
 pub(crate) use external_members::{SKIP_BACKUP_ANNOTATION_SUFFIX, approved_removals};
 pub(crate) use indexes::{ClusterIndexes, cluster_name_of_pvc, cluster_name_of_user};
-pub use join_access::{JoinTargetAccess, PeerTlsProblem};
 pub(crate) use join_permission::observe_members_and_authorize_join;
+pub use join_target::{
+    JoinTarget, JoinTargetAccess, JoinTargetCluster, JoinTargetMember, PeerTlsProblem,
+};
 pub(crate) use kubernetes::KubernetesObserver;
 pub use live_pods::list_live_pods;
 pub use members::{members_receiving_snapshot, observe_etcd_members};
