@@ -1,6 +1,7 @@
 //! The certificates and trust bundles that a cluster currently uses.
 
 mod desired;
+mod joined_cluster;
 mod rotation;
 mod user_certificates;
 

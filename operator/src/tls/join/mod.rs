@@ -4,12 +4,10 @@
 
 use std::fmt;
 
-use sha1::{Digest, Sha1};
-
 use super::{
-    ActiveCertificates, CertKeyPair, TlsClient, TlsError,
+    CertKeyPair, TlsClient,
     certificate::{inspect_leaf_certificate, is_chain_signed_by},
-    hex, read_bundle,
+    read_bundle,
 };
 
 /// The maximum number of certificates per bundle in the Secret named by `spec.bootstrap.join.secretRef`.
@@ -164,43 +162,10 @@ impl JoinCredentials {
         Self { cas, former_peer_cas: self.former_peer_cas.clone(), ..edited }
     }
 
-    /// Whether this cluster's members, using the certificates in `active`, trust the joined cluster's peer CAs.
-    pub(crate) fn is_any_peer_ca_trusted(&self, active: &ActiveCertificates) -> bool {
-        self.cas
-            .peers
-            .iter()
-            .chain(&self.former_peer_cas)
-            .any(|it| active.peers_accepted.contains(it))
-    }
-
     /// Returns the subjects of the joined cluster's client CAs, such as `CN=etcd-ca`.
     pub(crate) fn client_ca_names(&self) -> Vec<String> {
         let name = |ca: &String| inspect_leaf_certificate(ca, |it| it.subject().to_string()).ok();
         self.cas.clients.iter().filter_map(name).collect()
-    }
-
-    /// Builds the TLS clients and credentials for connecting to the joined cluster's original members.
-    pub(crate) fn build_external_member_access(
-        &self,
-        active: &ActiveCertificates,
-    ) -> Result<ExternalMemberAccess, TlsError> {
-        let tls = (!self.server_cas.is_empty())
-            .then(|| TlsClient::for_external_members(&self.server_cas, self.client.as_ref()));
-        let peer_tls = (!self.cas.peers.is_empty()).then(|| {
-            TlsClient::for_external_members(&active.peers_accepted, Some(&active.peer_client))
-        });
-        let login = self.login.iter().flat_map(|it| [&it.username, &it.password]);
-        let parts = self.server_cas.iter().chain(self.client.iter().map(|it| &it.certificate));
-        let parts: Vec<&str> = parts.chain(login).map(String::as_str).collect();
-        Ok(ExternalMemberAccess {
-            tls: tls.transpose()?,
-            peer_tls: peer_tls.transpose()?,
-            login: self.login.clone(),
-            has_peer_signer: self.cas.peer_signer.is_some(),
-            fingerprint: hex::encode(&Sha1::digest(parts.join("\0"))),
-            problem: None,
-            may_reject_restarted_members: false,
-        })
     }
 }
 

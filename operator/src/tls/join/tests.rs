@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::*;
-use crate::tls::{ClusterCas, DesiredCertificates, ExternalCertificate};
+use crate::tls::{ActiveCertificates, ClusterCas, DesiredCertificates, ExternalCertificate};
 
 /// A CA as kubeadm creates it, with an RSA key in PKCS#1. It exists only for these tests.
 fn kubeadm_ca() -> CertKeyPair {
