@@ -192,8 +192,8 @@ pub(super) fn ca_name_suffix(key: &[u8]) -> String {
 }
 
 /// Extracts the EtcdCluster's name from the common name of an operator-generated CA. Returns `None` for any other CA.
-pub(super) fn cluster_name_from_ca(authority: &str) -> Option<String> {
-    let made = inspect_leaf_certificate(authority, |it| {
+pub(super) fn cluster_name_from_ca(ca: &str) -> Option<String> {
+    let made = inspect_leaf_certificate(ca, |it| {
         let mark = ca_name_suffix(&it.public_key().subject_public_key.data);
         let name = it.subject().iter_common_name().next()?.as_str().ok()?;
         name.strip_suffix(&mark).map(str::to_owned)
@@ -209,13 +209,13 @@ pub(super) fn subject_alt_names(certificate: &str) -> Result<BTreeSet<String>, T
 /// limit, a user could cause quadratic work by supplying a long chain and many CAs.
 const MAX_CHECKED_CHAIN_LENGTH: usize = 16;
 
-pub(super) fn is_chain_signed_by(certificate: &str, authority: &str) -> bool {
-    let authority = parse_chain(authority).unwrap_or_default();
-    let authority = authority.first().map(|it| parse_x509_certificate(it));
-    let Some(Ok((_, authority))) = authority else { return false };
+pub(super) fn is_chain_signed_by(certificate: &str, ca: &str) -> bool {
+    let ca = parse_chain(ca).unwrap_or_default();
+    let ca = ca.first().map(|it| parse_x509_certificate(it));
+    let Some(Ok((_, ca))) = ca else { return false };
     let signed = |link: &CertificateDer<'_>| {
         let link = parse_x509_certificate(link);
-        link.is_ok_and(|(_, link)| link.verify_signature(Some(authority.public_key())).is_ok())
+        link.is_ok_and(|(_, link)| link.verify_signature(Some(ca.public_key())).is_ok())
     };
     let chain = CertificateDer::pem_slice_iter(certificate.as_bytes()).map_while(Result::ok);
     chain.take(MAX_CHECKED_CHAIN_LENGTH).any(|link| signed(&link))
@@ -231,8 +231,8 @@ pub fn split_pem_bundle(bundle: &str) -> Vec<String> {
 
 pub(super) fn build_root_store(authorities: &[String]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for authority in authorities {
-        for certificate in parse_chain(authority)? {
+    for ca in authorities {
+        for certificate in parse_chain(ca)? {
             roots.add(certificate).map_err(|_| TlsError::NotACertificate("ca.crt"))?;
         }
     }

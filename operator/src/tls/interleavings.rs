@@ -129,8 +129,8 @@ impl RotationModel {
     }
 
     fn is_signed_by_any(&mut self, list: &[String], presented: &CertKeyPair) -> bool {
-        list.iter().any(|authority| {
-            let key = (authority.clone(), presented.certificate.clone());
+        list.iter().any(|ca| {
+            let key = (ca.clone(), presented.certificate.clone());
             let signed = self.signed.entry(key);
             *signed.or_insert_with_key(|(ca, leaf)| is_chain_signed_by(leaf, ca))
         })

@@ -6,7 +6,7 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, PKCS_ED25519};
 
 use super::{
     ActiveCertificates, CertKeyPair, ClusterCas, DesiredCertificates, RotatingCa,
-    authority::{CertificateSubject, generate_ca_with_key},
+    ca::{CertificateSubject, generate_ca_with_key},
 };
 
 fn ed25519_key() -> KeyPair {

@@ -5,8 +5,8 @@
 //! certificate is validated before it is used.
 
 mod active;
-mod authority;
 mod bundle;
+mod ca;
 mod certificate;
 mod client;
 pub(crate) mod hex;
@@ -22,8 +22,8 @@ use std::fmt;
 
 pub use crate::compat::tls::*;
 pub use active::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
-pub use authority::{ClusterCas, RotatingCa};
 pub(crate) use bundle::read_bundle;
+pub use ca::{ClusterCas, RotatingCa};
 pub use certificate::{ExternalCertificate, PresentedCertificate, expiry_time, split_pem_bundle};
 pub use client::TlsClient;
 pub use join::{ExternalMemberAccess, JoinedClusterCas, PasswordLogin};

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use crate::tls::{
     CertKeyPair, ClusterCas, ExternalCertificate, JoinedClusterCas, RotatingCa, TlsError,
-    authority::CertificateSubject,
+    ca::CertificateSubject,
     join::{extend_without_duplicates, with_intermediate_ca},
 };
 

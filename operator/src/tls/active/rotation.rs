@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{ActiveCertificates, DesiredCertificates, ExternalCaPolicy};
 use crate::tls::{
     CertKeyPair, ClusterCas, TlsError,
-    authority::{CertificateSubject, LEAF_RENEW_BEFORE},
+    ca::{CertificateSubject, LEAF_RENEW_BEFORE},
     certificate::{expiry_time, is_chain_signed_by, subject_alt_names},
 };
 

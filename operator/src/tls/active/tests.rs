@@ -5,7 +5,7 @@ use jiff::SignedDuration;
 use super::{rotation::CA_BUNDLE_PROPAGATION_DELAY, *};
 use crate::tls::{
     RotatingCa,
-    authority::CertificateSubject,
+    ca::CertificateSubject,
     certificate::{expiry_time, has_ed25519_key, is_chain_signed_by},
     legacy_fixtures,
 };

@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 
 use super::ActiveCertificates;
-use crate::tls::{CertKeyPair, ClusterCas, TlsError, authority::CertificateSubject};
+use crate::tls::{CertKeyPair, ClusterCas, TlsError, ca::CertificateSubject};
 
 impl ActiveCertificates {
     /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.

@@ -176,11 +176,11 @@ impl RotatingCa {
         self.current.issue(subject, now)
     }
 
-    /// Whether `authority` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
-    pub(super) fn is_own_ca(&self, authority: &str) -> bool {
+    /// Whether `ca` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
+    pub(super) fn is_own_ca(&self, ca: &str) -> bool {
         let both = [&self.current, &self.next].map(|it| it.certificate.as_str());
-        let cluster = || cluster_name_from_ca(authority);
-        both.contains(&authority)
+        let cluster = || cluster_name_from_ca(ca);
+        both.contains(&ca)
             || cluster().is_some() && both.iter().any(|it| cluster_name_from_ca(it) == cluster())
     }
 
@@ -191,18 +191,18 @@ impl RotatingCa {
 }
 
 impl CertKeyPair {
-    /// Whether the CA certificate `authority` signed this certificate or one of its intermediates.
+    /// Whether the CA certificate `ca` signed this certificate or one of its intermediates.
     #[must_use]
-    pub fn is_signed_by(&self, authority: &str) -> bool {
-        is_chain_signed_by(&self.certificate, authority)
+    pub fn is_signed_by(&self, ca: &str) -> bool {
+        is_chain_signed_by(&self.certificate, ca)
     }
 
     /// Whether the certificate can be kept. It must be renewed if it expires soon, has a legacy Ed25519 key, or was
-    /// signed by a CA other than `authority`.
-    pub(super) fn is_up_to_date(&self, authority: &Self, now: Timestamp) -> Result<bool, TlsError> {
+    /// signed by a CA other than `ca`.
+    pub(super) fn is_up_to_date(&self, ca: &Self, now: Timestamp) -> Result<bool, TlsError> {
         let left = expiry_time(&self.certificate)?.duration_since(now);
         Ok(left >= LEAF_RENEW_BEFORE
-            && self.is_signed_by(&authority.certificate)
+            && self.is_signed_by(&ca.certificate)
             && !has_ed25519_key(&self.certificate))
     }
 
