@@ -24,7 +24,7 @@ pub(super) struct Cluster<'a> {
     pub(super) desired: &'a Desired,
     pub(super) observed: &'a Observed,
     pub(super) members: BTreeMap<u32, &'a Member>,
-    pub(super) others: Vec<&'a Member>,
+    pub(super) external_members: Vec<&'a Member>,
     pub(super) gate: QuorumGate,
 }
 
@@ -36,7 +36,7 @@ impl<'a> Cluster<'a> {
         observed: &'a Observed,
         list: &'a [Member],
     ) -> Option<Self> {
-        let (mut members, mut others) = (BTreeMap::new(), Vec::new());
+        let (mut members, mut external_members) = (BTreeMap::new(), Vec::new());
         let is_in_a_pod = |id| observed.reports.values().flatten().any(|it| it.member_id == id);
         let was_ours = |id| {
             let known = observed.member_status_by_id(id);
@@ -47,16 +47,16 @@ impl<'a> Cluster<'a> {
                 Some(ordinal) if members.insert(ordinal, member).is_some() => return None,
                 Some(_) => {}
                 None if is_in_a_pod(member.id) || was_ours(member.id) => return None,
-                None => others.push(member),
+                None => external_members.push(member),
             }
         }
-        others.sort_by_key(|it| (&it.name, it.id));
+        external_members.sort_by_key(|it| (&it.name, it.id));
         let gate = QuorumGate::new(observed, list);
-        (!list.is_empty()).then_some(Self { desired, observed, members, others, gate })
+        (!list.is_empty()).then_some(Self { desired, observed, members, external_members, gate })
     }
 
     pub(super) fn external_voters(&self) -> impl Iterator<Item = &'a Member> + '_ {
-        self.others.iter().copied().filter(|member| !member.learner)
+        self.external_members.iter().copied().filter(|member| !member.learner)
     }
 
     pub(super) fn required_replicas(&self) -> u32 {
@@ -112,7 +112,7 @@ impl<'a> Cluster<'a> {
 
     /// Whether the cluster has any learner, managed or external.
     pub(super) fn has_learners(&self) -> bool {
-        self.learners().next().is_some() || self.others.iter().any(|it| it.learner)
+        self.learners().next().is_some() || self.external_members.iter().any(|it| it.learner)
     }
 
     pub(super) fn highest_ordinal(&self) -> Option<u32> {
@@ -121,7 +121,7 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn member_name(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
-        let other = self.others.iter().find(|it| it.id == id);
+        let other = self.external_members.iter().find(|it| it.id == id);
         let identity = &self.desired.identity;
         match (found, other) {
             (Some((ordinal, _)), _) => identity.member_name(*ordinal),
@@ -157,7 +157,7 @@ impl<'a> Cluster<'a> {
             (Some(report), _) if report.leader.is_none() => "it has no leader".to_owned(),
             (Some(_), _) => "it reports a different leader than the other members".to_owned(),
             (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
-            (None, None) => match self.others.iter().find(|it| it.id == id) {
+            (None, None) => match self.external_members.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.external_unresponsive_reason(other),
                 None => "it is not in the membership".to_owned(),
             },

@@ -299,12 +299,16 @@ fn plan_known_membership(
     }
     let files = || {
         let (ids, started) = (cluster.member_ids(), cluster.started_ordinals());
-        let files =
-            member_config::files_with_external_members(desired, &ids, &started, &cluster.others);
+        let files = member_config::files_with_external_members(
+            desired,
+            &ids,
+            &started,
+            &cluster.external_members,
+        );
         pods::fence::apply_fences(&cluster, files)
     };
     // With external members, size 0 removes our members and leaves the cluster running.
-    if desired.size == 0 && cluster.others.is_empty() {
+    if desired.size == 0 && cluster.external_members.is_empty() {
         return Plan {
             config: Some(files()),
             replicas: Some(0),

@@ -65,7 +65,7 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     }
     let reports = cluster.observed.all_reports();
     let nobody_is = cluster.observed.corruption == CorruptionVerdict::Nobody;
-    let members = cluster.members.values().chain(&cluster.others);
+    let members = cluster.members.values().chain(&cluster.external_members);
     let is_gone = |id| id != 0 && members.clone().all(|member| member.id != id);
     let mut alarmed = reports.flat_map(MemberStatusResponse::corrupt_alarm_member_ids);
     let gone = alarmed.find(|id| nobody_is || is_gone(*id));

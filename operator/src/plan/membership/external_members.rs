@@ -21,7 +21,7 @@ use crate::{
 /// Returns the external members whose removal the user has not approved.
 fn external_members_to_keep<'a>(cluster: &Cluster<'a>) -> impl Iterator<Item = &'a Member> {
     let named = &cluster.observed.others.dismissed;
-    cluster.others.clone().into_iter().filter(|it| !named.contains(&it.id))
+    cluster.external_members.clone().into_iter().filter(|it| !named.contains(&it.id))
 }
 
 /// Whether the healthy external members form a quorum on their own. Those approved for removal do not count.
@@ -57,7 +57,7 @@ pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<
 /// last. A healthy member is removed only while all managed voters are healthy.
 pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutcome {
     let (leader, named) = (cluster.observed.leader(), &cluster.observed.others.dismissed);
-    let approved = cluster.others.iter().filter(|it| named.contains(&it.id));
+    let approved = cluster.external_members.iter().filter(|it| named.contains(&it.id));
     // A member that only the operator cannot query, for example after a failed login, may be serving.
     let may_serve = |id: u64| !cluster.observed.others.unreached.contains(&id);
     let next = approved.min_by_key(|it| {
@@ -125,13 +125,13 @@ pub(in crate::plan) fn external_members_formed_new_cluster(
 /// Returns a reason to delay a version change while an external member's minor version differs from the spec's. The
 /// cluster would otherwise run two minor versions, and members on the older version could no longer restart.
 pub(in crate::plan) fn wait_if_minor_version_differs(cluster: &Cluster<'_>) -> Option<Waiting> {
-    let is_blocked =
-        !cluster.others.is_empty() && runs_other_minor_version(cluster.desired, cluster.observed);
+    let is_blocked = !cluster.external_members.is_empty()
+        && runs_other_minor_version(cluster.desired, cluster.observed);
     is_blocked.then(|| Waiting::RemovalBeforeRollout {
         members: external_member_names(cluster),
         // Unless this cluster joined them, the external members may be the destination of a migration.
         command: (cluster.observed.status.guest && !is_any_removal_approved(cluster))
-            .then(|| removal_command(cluster, &cluster.others)),
+            .then(|| removal_command(cluster, &cluster.external_members)),
     })
 }
 
@@ -148,16 +148,16 @@ pub(in crate::plan) fn runs_other_minor_version(desired: &Desired, observed: &Ob
 }
 
 fn is_any_removal_approved(cluster: &Cluster<'_>) -> bool {
-    cluster.others.iter().any(|it| cluster.observed.others.dismissed.contains(&it.id))
+    cluster.external_members.iter().any(|it| cluster.observed.others.dismissed.contains(&it.id))
 }
 
 /// Reports the external members and how to remove them, unless a removal is already approved.
 pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOutcome {
-    if cluster.others.is_empty() || is_any_removal_approved(cluster) {
+    if cluster.external_members.is_empty() || is_any_removal_approved(cluster) {
         return RuleOutcome::Settled;
     }
     let (others, word) =
-        (external_member_names(cluster), removal_command(cluster, &cluster.others));
+        (external_member_names(cluster), removal_command(cluster, &cluster.external_members));
     RuleOutcome::Wait(if cluster.observed.status.guest {
         let votes = cluster.voters().next().is_some();
         let alone = external_members_have_quorum(cluster);
@@ -168,7 +168,7 @@ pub(in crate::plan) fn report_external_members(cluster: &Cluster<'_>) -> RuleOut
 }
 
 fn external_member_names(cluster: &Cluster<'_>) -> String {
-    let names = cluster.others.iter().map(|it| cluster.member_name(it.id));
+    let names = cluster.external_members.iter().map(|it| cluster.member_name(it.id));
     names.collect::<Vec<_>>().join(", ")
 }
 

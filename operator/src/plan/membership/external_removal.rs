@@ -41,7 +41,7 @@ pub(in crate::plan) fn suggested_removal_approval(
         Waiting::OthersStay { .. }
         | Waiting::OtherMembers { .. }
         | Waiting::RemovalBeforeRollout { command: Some(_), .. } => {
-            Some(approval_to_remove_members(cluster, &cluster.others))
+            Some(approval_to_remove_members(cluster, &cluster.external_members))
         }
         // Offered only once a backup has failed, so that approving twice does not waive a backup that would succeed.
         Waiting::BackupBeforeRemoval { trouble: Some(_), .. } => {
@@ -49,7 +49,7 @@ pub(in crate::plan) fn suggested_removal_approval(
         }
         Waiting::VoterUnhealthy { member, .. } => {
             let external =
-                cluster.others.iter().find(|it| cluster.member_name(it.id) == *member)?;
+                cluster.external_members.iter().find(|it| cluster.member_name(it.id) == *member)?;
             Some(approval_to_remove_members(cluster, &[external]))
         }
         _ => None,
@@ -57,7 +57,7 @@ pub(in crate::plan) fn suggested_removal_approval(
 }
 
 pub(in crate::plan) fn removal_advice(cluster: &Cluster<'_>, id: u64) -> Option<String> {
-    let member = cluster.others.iter().find(|it| it.id == id)?;
+    let member = cluster.external_members.iter().find(|it| it.id == id)?;
     let command = removal_command(cluster, &[member]);
     Some(format!("If this external member is permanently gone, remove it: {command}"))
 }

@@ -62,8 +62,10 @@ fn promote_learner_if_ready(
     // With external members, a caught-up learner may have to wait for the user's approval.
     let (others, serves) = (&cluster.observed.others, cluster.observed.report_by_id(member.id));
     let is_reached = !others.unreached.contains(&member.id);
-    let waits =
-        member.has_started() && serves.is_some() && is_reached && !cluster.others.is_empty();
+    let waits = member.has_started()
+        && serves.is_some()
+        && is_reached
+        && !cluster.external_members.is_empty();
     if has_learner_timed_out(cluster, ordinal, member.id, now) && !waits {
         return remove_learner(ordinal, member, RemovalReason::LearnerLate);
     }
@@ -116,7 +118,8 @@ fn learner_unreachable_reason(
     if others.unreached.contains(&id) {
         return Some(format!("the leader cannot reach the learner at {url}"));
     }
-    let external_leader = cluster.others.iter().find(|it| Some(it.id) == cluster.observed.leader());
+    let external_leader =
+        cluster.external_members.iter().find(|it| Some(it.id) == cluster.observed.leader());
     if let Some(leader) = external_leader.filter(|_| others.reach_is_unknown) {
         let name = cluster.member_name(leader.id);
         return Some(format!(
@@ -127,7 +130,7 @@ fn learner_unreachable_reason(
     let started = cluster.observed.pods.get(&ordinal).and_then(|pod| pod.started);
     let is_young = started.is_none_or(|it| now.duration_since(it) < PEER_DIAL_TIMEOUT);
     let is_unknown = others.reach_is_unknown || is_young;
-    (!cluster.others.is_empty() && is_unknown).then(|| {
+    (!cluster.external_members.is_empty() && is_unknown).then(|| {
         format!("the operator has yet to confirm that the leader can reach the learner at {url}")
     })
 }
@@ -175,7 +178,7 @@ fn promote_unresponsive_learner(
     ordinal: u32,
     member: &Member,
 ) -> RuleOutcome {
-    let is_alone = cluster.others.is_empty();
+    let is_alone = cluster.external_members.is_empty();
     let keeps_quorum = cluster.gate.check_unresponsive_learner_promotion().is_ok();
     if is_alone && cluster.is_running(ordinal) && keeps_quorum {
         return RuleOutcome::Act(Action::Promote { ordinal, id: member.id });
@@ -205,7 +208,7 @@ fn add_second_learner(desired: &Desired, cluster: &Cluster<'_>, now: Timestamp) 
 /// Returns how many learners may exist at once. Each etcd version has its own limit, and the lowest among the voters
 /// applies. The limit is 1 if a version is unknown or the cluster has external members.
 fn learner_limit(desired: &Desired, cluster: &Cluster<'_>) -> usize {
-    if !cluster.others.is_empty() {
+    if !cluster.external_members.is_empty() {
         return 1;
     }
     // The target version of a downgrade counts too. When the older etcd replays the log, it could skip a learner that

@@ -13,7 +13,7 @@ use crate::{
 /// Switches the peer URL of the next member to or from TLS. The leader goes last.
 pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    if !cluster.others.is_empty() {
+    if !cluster.external_members.is_empty() {
         // External members cannot follow a change of scheme.
         return RuleOutcome::Settled;
     }
@@ -40,7 +40,8 @@ pub(in crate::plan) fn update_peer_url(cluster: &Cluster<'_>) -> RuleOutcome {
 /// Reports the rollout as unfinished while any peer URL still has to switch to or from TLS. The URLs switch between two
 /// rounds of restarts. At that point every pod is up to date, so the rollout would otherwise look complete.
 pub(in crate::plan) fn wait_for_url_updates(cluster: &Cluster<'_>) -> RuleOutcome {
-    let next = members_with_outdated_url(cluster).next().filter(|_| cluster.others.is_empty());
+    let next =
+        members_with_outdated_url(cluster).next().filter(|_| cluster.external_members.is_empty());
     let Some((next, _)) = next else {
         return RuleOutcome::Settled;
     };

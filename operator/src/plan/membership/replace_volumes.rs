@@ -99,7 +99,7 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
         && desired.refused.is_none()
         && !(volumes::is_claim_template_outdated(desired, observed)
             && is_stateful_set_recreation_blocked(cluster, now))
-        && cluster.others.is_empty()
+        && cluster.external_members.is_empty()
         && volumes::database_size_if_too_large(desired, observed).is_none()
         && !observed.all_reports().any(MemberStatusResponse::has_nospace_alarm)
         && fence::wait_while_fenced(cluster).is_none()

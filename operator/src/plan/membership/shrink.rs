@@ -46,7 +46,7 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         return RuleOutcome::Wait(waiting);
     }
     // Volumes outlive a move to external members (see `delete_leftover_claim`), even if their PVCs were deleted.
-    if !cluster.others.is_empty()
+    if !cluster.external_members.is_empty()
         && let Some(retain) = recover::retain_volume_of_deleted_pvc(desired, cluster.observed, None)
     {
         return RuleOutcome::Act(retain);
@@ -208,7 +208,8 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
     // Requires `data_of`, or else a learner that cannot join would leave a retained volume after each attempt.
     let must_retain = has_unsaved_data || (may_be_last_copy && claim.data_of.is_some());
     // External members that now hold the data may be shut down or reinitialized at any time.
-    if (must_retain || !cluster.others.is_empty()) && claim.bound && claim.kept.is_none() {
+    if (must_retain || !cluster.external_members.is_empty()) && claim.bound && claim.kept.is_none()
+    {
         return RuleOutcome::Act(recover::retain_volume(ordinal, claim));
     }
     RuleOutcome::Act(Action::DeleteClaim { ordinal, uid: claim.uid.clone() })

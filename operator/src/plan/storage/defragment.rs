@@ -34,7 +34,7 @@ const NOSPACE_DISARM_QUOTA_PERCENT: i64 = 95;
 /// Disarms a stale `NOSPACE` alarm, or defragments the next member.
 pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    if !cluster.others.is_empty() {
+    if !cluster.external_members.is_empty() {
         // The operator neither knows the quotas of external members nor manages their disks.
         return RuleOutcome::Settled;
     }

@@ -22,7 +22,7 @@ use crate::{
 /// Enables the downgrade in etcd once all members are healthy, and cancels it if the spec returns to the later version.
 pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let (desired, observed) = (cluster.desired, cluster.observed);
-    if !cluster.others.is_empty() {
+    if !cluster.external_members.is_empty() {
         return RuleOutcome::Settled;
     }
     let Some(downgrade) = &desired.downgrade else {
