@@ -13,7 +13,7 @@ use crate::{
         ClusterIdentity, DATA_MOUNT, RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, data_dir,
     },
     etcd::MemberStatusResponse,
-    observe::{BeforeRestoreAnnotation, OUTAGE_TIME_PREFIX, Observed},
+    observe::{BeforeRestoreAnnotation, OUTAGE_TIME_PREFIX, Observed, parse_member_id},
     plan::{
         Approval, QuorumLoss, Survivor,
         membership::{deleted_claim, external_removal},
@@ -282,7 +282,7 @@ fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> 
 fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
     let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
-        let id = u64::from_str_radix(&data.member, 16).ok()?;
+        let id = parse_member_id(&data.member)?;
         let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
             && observed.member_status_by_id(id).is_none();
         is_former.then(|| {
