@@ -115,7 +115,9 @@ impl ReconcileRound<'_> {
     ) -> Result<Vec<TaskResult>, ReconcileFailed> {
         if let Some(finding) = audit(self.desired, observed, plan).into_iter().next() {
             let cluster = &self.desired.identity.name;
-            error!(cluster, %finding, ?plan, "planner bug: the safety audit rejected the plan");
+            let action = plan.action.as_ref().map_or("no action".to_owned(), Action::to_string);
+            let plan = format!("{action} (rule: {})", plan.rule.unwrap_or("none"));
+            error!(cluster, %finding, plan, "planner bug: the safety audit rejected the plan");
             return Err(ReconcileFailed::Unsound(finding));
         }
         Ok(self.executor().execute_tasks(&plan.tasks, observed).await?)

@@ -92,7 +92,7 @@ struct LogEventText(String);
 impl Visit for LogEventText {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         use fmt::Write;
-        // Skip the plan, which is long and available by rerunning with logs. Writing to a `String` cannot fail.
+        // Skip the plan, which is available by rerunning with logs. Writing to a `String` cannot fail.
         let _ = match field.name() {
             "plan" => Ok(()),
             "message" => write!(self.0, "{value:?} "),
