@@ -22,12 +22,9 @@ use tokio::time::{Instant, sleep};
 use super::{
     Cluster, KubeErrorContext, User, UserResult,
     endpoint::CLIENT_PORT,
-    external_security::CLIENT_SECRET_NAME,
+    external_names::{CLIENT_SECRET_NAME, EXTERNAL_ETCD_NAME},
     manual_edits::{SERVICES, STATEFUL_SETS},
 };
-
-/// The name of the external members' StatefulSet and Service.
-pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 
 /// The first etcd release with the `--max-learners` flag.
 const FIRST_VERSION_WITH_MAX_LEARNERS: EtcdVersion = EtcdVersion { major: 3, minor: 6, patch: 0 };

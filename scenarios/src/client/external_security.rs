@@ -18,16 +18,11 @@ use tokio::time::sleep;
 
 use super::{
     Cluster, KubeErrorContext, User, UserResult,
-    external_etcd::EXTERNAL_ETCD_NAME,
+    external_names::{
+        CLIENT_SECRET_NAME, EXTERNAL_ETCD_NAME, JOIN_SECRET_NAME, MEMBER_TLS_SECRET_NAME,
+    },
     manual_edits::{SECRETS, merge_patch},
 };
-
-/// The Secret that `spec.bootstrap.join.secretRef` names.
-const JOIN_SECRET_NAME: &str = "elsewhere-join";
-/// The Secret that the external members mount.
-const MEMBER_TLS_SECRET_NAME: &str = "elsewhere-tls";
-/// The Secret of the external cluster's clients.
-pub(super) const CLIENT_SECRET_NAME: &str = "elsewhere-client";
 
 const ROOT_PASSWORD: &str = "open sesame";
 

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::{EtcdEndpointConnector, external_etcd::EXTERNAL_ETCD_NAME};
+use super::{EtcdEndpointConnector, external_names::EXTERNAL_ETCD_NAME};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 

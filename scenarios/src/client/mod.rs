@@ -16,6 +16,7 @@ mod compaction;
 mod endpoint;
 mod etcd_user;
 mod external_etcd;
+mod external_names;
 mod external_security;
 mod fill_database;
 mod hashes;
@@ -61,7 +62,7 @@ use crate::oracles::advice::RecommendedCommandScheduler;
 /// Name fragments by which the cleanup after a run finds the test's extra PVCs: the backup PVC, and the PVCs of the
 /// etcd members that the operator does not manage.
 pub(crate) const AUXILIARY_PVC_NAME_PARTS: [&str; 2] =
-    [BACKUP_PVC_NAME, external_etcd::EXTERNAL_ETCD_NAME];
+    [BACKUP_PVC_NAME, external_names::EXTERNAL_ETCD_NAME];
 
 /// The simulated user of an etcd cluster, who performs a scenario's actions and observes the results.
 pub struct User {

@@ -14,7 +14,7 @@ use chaos::{
 use simulator::kubernetes::api::CreateDeleteCounts;
 
 use super::{
-    Cluster, User, UserResult, external_etcd, inventory, issuer, second_cluster_name,
+    Cluster, User, UserResult, external_names, inventory, issuer, second_cluster_name,
     third_party_tools, user_objects,
 };
 
@@ -102,7 +102,7 @@ impl User {
                 || object.is_named_after(&second_cluster)
                 || object.is_named_after(super::BACKUP_PVC_NAME)
                 || object.is_named_after(third_party_tools::USER_SERVICE_NAME)
-                || object.is_named_after(external_etcd::EXTERNAL_ETCD_NAME)
+                || object.is_named_after(external_names::EXTERNAL_ETCD_NAME)
                 || object.is_named_after(issuer::ISSUER_NAME)
             {
                 continue;

@@ -16,14 +16,13 @@ use simulator::{
 use tokio::{task::JoinSet, time::sleep};
 
 use super::{
-    planted_bug::spawn_planted_bug_tasks, shipped_roles::describe_rbac_denial,
-    simulated::OperatorStartResult, world_setup_error,
+    planted_bug::spawn_planted_bug_tasks,
+    shipped_roles::{LEASE_NAMESPACE, describe_rbac_denial},
+    simulated::OperatorStartResult,
+    world_setup_error,
 };
 use crate::report::run::RunRequest;
 
-/// The namespace of the leader election Lease. The Lease is kept out of the scenario's namespace, so that the check for
-/// leftover objects does not report it.
-pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 const LEASE_NAME: &str = "etcd-operator";
 
 struct ReplicatedOperator {

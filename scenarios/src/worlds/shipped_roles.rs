@@ -6,7 +6,11 @@ use chaos::world::WorldSetupError;
 use serde_json::Value;
 use simulator::{determinism::run_with_fixed_entropy, world::World};
 
-use super::{replicas::LEASE_NAMESPACE, world_setup_error};
+use super::world_setup_error;
+
+/// The namespace of the leader election Lease. The Lease is kept out of the scenario's namespace, so that the check for
+/// leftover objects does not report it.
+pub(super) const LEASE_NAMESPACE: &str = "kube-system";
 
 pub(super) fn enforce_operator_rbac(world: &World) -> Result<(), WorldSetupError> {
     static MANIFEST: LazyLock<Result<Vec<Value>, String>> = LazyLock::new(|| {
