@@ -14,7 +14,7 @@ use clap::Args;
 use scenarios::{
     cli::WorldKind,
     runner::RunEvent,
-    scenario::{EtcdVersion, Scenario, parse, parse_version},
+    scenario::{EtcdVersion, InvalidScenario, Scenario, parse, parse_version},
     worlds::{self, PreparedWorld, RunRequest, WorldSetupOutcome, kube::KubeOptions},
 };
 
@@ -83,8 +83,10 @@ pub fn compare_with_script(options: &ScriptComparisonOptions) -> Result<(), Box<
 }
 
 fn scaling_scenario(version: EtcdVersion) -> Result<Scenario, String> {
-    let mut scenario = parse(include_str!("../by-hand/walk.scenario"))
-        .map_err(|errors| format!("failed to parse walk.scenario: {errors:?}"))?;
+    let mut scenario = parse(include_str!("../by-hand/walk.scenario")).map_err(|diagnostics| {
+        let invalid = InvalidScenario { file: "walk.scenario".to_owned(), diagnostics };
+        format!("failed to parse walk.scenario:\n{invalid}")
+    })?;
     scenario.cluster.version = version;
     Ok(scenario)
 }
