@@ -221,6 +221,10 @@ fn plan_without_quorum(
     no_quorum_reason: &str,
 ) -> Plan {
     let mut plan = plan_unknown_membership(desired, observed, now, no_quorum_reason);
+    if let Some(retain) = recovery::recover::retain_volume_of_removed_member(desired, observed, now)
+    {
+        return Plan { action: Some(retain), replicas: None, ..plan }.with_rule(names::RECOVER);
+    }
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
     let guarded =

@@ -346,3 +346,28 @@ fn an_unannotated_pvc_of_a_deleted_cluster_may_go_only_if_a_majority_remains() {
         assert!(message.contains(advice), "{message}");
     }
 }
+
+#[test]
+fn the_volume_of_a_removed_member_is_retained_if_no_voter_has_data() {
+    let retains = |size, voter: &str| {
+        let (desired, mut observed) = read(&format!(
+            "want {size} on 3.5.21 bootstrapped
+             membership unknown
+             pod 0
+             demo-1 voter {voter}
+             demo-2 voter down
+             replicas 3"
+        ));
+        let data_of = "c/f0/u/3.5.21".parse().ok();
+        let claim = ClaimView { terminating: true, data_of, ..observed.claims[&1].clone() };
+        observed.claims.insert(0, claim);
+        let plan = plan(&desired, &observed, NOW);
+        assert_eq!(audit(&desired, &observed, &plan), []);
+        matches!(plan.action, Some(Action::KeepVolume { ordinal: 0, .. }))
+            && plan.replicas.is_none()
+    };
+    assert!(retains(0, "down"));
+    assert!(retains(3, "down crashes 6 says no-data"));
+    assert!(!retains(3, "down"));
+    assert!(!retains(0, "alone"));
+}
