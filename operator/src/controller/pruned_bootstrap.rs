@@ -17,7 +17,7 @@ use crate::{
 /// Later revisions of the CRD preserve unknown fields in `spec.bootstrap`.
 const LAST_CRD_REVISION_THAT_PRUNES_BOOTSTRAP: u32 = 13;
 
-pub(super) async fn check_bootstrap_is_intact(
+pub(super) async fn check_old_crd_kept_bootstrap_spec(
     cluster: &EtcdCluster,
     context: &ReconcileContext,
 ) -> Result<(), ReconcileFailed> {

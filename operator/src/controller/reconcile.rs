@@ -12,7 +12,7 @@ use super::{
     ReconcileContext, ReconcileFailed, certificates,
     desired_state::load_desired_state,
     events,
-    pruned_bootstrap::check_bootstrap_is_intact,
+    pruned_bootstrap::check_old_crd_kept_bootstrap_spec,
     queue::Requeue,
     reconcile_state::{NextRoundTiming, ReconcileRound, ReconcileState},
     shard::ShardOwnershipDecision,
@@ -48,7 +48,7 @@ pub(super) async fn reconcile_cluster(
         return Ok(Requeue::After(OTHER_OPERATORS_CLUSTER_POLL_INTERVAL));
     }
     let done = async {
-        check_bootstrap_is_intact(cluster, context).await?;
+        check_old_crd_kept_bootstrap_spec(cluster, context).await?;
         run_rounds(&resolve_valid_spec(cluster, set.as_deref())?, context).await
     }
     .await;

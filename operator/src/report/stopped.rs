@@ -65,7 +65,7 @@ pub fn quorum_lost_status(
     all.extend(rest.cloned());
     let generation = previous.observed_generation;
     let marked = mark_stopped_members(cluster, previous, pods, now);
-    let members = marked.members.iter().cloned().map(mark_unhealthy_without_quorum);
+    let members = marked.members.iter().cloned().map(mark_unhealthy_for_lack_of_quorum);
     EtcdClusterStatus {
         phase: Phase::Failed,
         conditions: conditions::set_transition_times(&previous.conditions, all, generation, now),
@@ -91,7 +91,7 @@ fn count_running_voters(
     (voters.clone().filter(runs).count(), voters.count())
 }
 
-fn mark_unhealthy_without_quorum(member: MemberStatus) -> MemberStatus {
+fn mark_unhealthy_for_lack_of_quorum(member: MemberStatus) -> MemberStatus {
     if !member.healthy {
         return member;
     }

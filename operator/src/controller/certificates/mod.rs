@@ -266,11 +266,11 @@ impl CertificateReconciler<'_> {
         }
         certificates.users_without = self.publish_certificates(&next, &signers).await?.without;
         let settled = settled && certificates.users_without.is_empty();
-        Ok((certificates, self.classify_certificate_stability(settled, &next, &target, policy)))
+        Ok((certificates, self.decide_how_soon_to_recheck(settled, &next, &target, policy)))
     }
 
     /// Decides how soon the certificates need another reconcile.
-    fn classify_certificate_stability(
+    fn decide_how_soon_to_recheck(
         &self,
         is_settled: bool,
         active: &ActiveCertificates,

@@ -75,7 +75,7 @@ fn split_into_run_and_fuzz_args(options: &CiArgs) -> Result<(RunArgs, FuzzArgs),
         [] => run.push("*".to_owned()),
         named => run.extend(named.iter().cloned()),
     }
-    let skipped = fuzz::skipped_scenario_files(&options.out.join("found"));
+    let skipped = fuzz::files_not_loaded_as_saved_failures(&options.out.join("found"));
     run.extend(skipped.iter().map(|path| path.to_string_lossy().into_owned()));
     let mut fuzz = vec!["fuzz".to_owned(), "--keep-going".to_owned(), "--html".to_owned()];
     let (seed, jobs) = (options.seed.to_string(), options.jobs.to_string());

@@ -13,7 +13,7 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
     &CONFIGURE_BACKUP_STORE,
 ];
 
-fn require_external_tls(state: &ScenarioState) -> Result<(), String> {
+fn require_external_cluster_with_tls(state: &ScenarioState) -> Result<(), String> {
     let first = RUN_EXTERNAL_TLS_CLUSTER.words.replace("<size>", "3");
     let why = format!("there is no external cluster with TLS at this point: add `{first}` first");
     require_or_error(state.has_external_tls, &why)
@@ -52,7 +52,7 @@ pub(crate) static REMOVE_EXTERNAL_PEER_CA_KEY: ActionDefinition = ActionDefiniti
     words: "withhold the key of the external cluster's CA",
     meaning: "the user removes `peer-ca.key` from the Secret that holds the external cluster's \
         credentials. The operator then cannot sign peer certificates with the external CA",
-    tell: |state, _| require_external_tls(state),
+    tell: |state, _| require_external_cluster_with_tls(state),
     act: |user, _, _| Box::pin(user.remove_join_secret_ca_key()),
     ..ACTION_DEFAULTS
 };
@@ -63,7 +63,7 @@ pub(crate) static MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA: ActionDefinition = Action
         and restarts those members one at a time",
     tell: |state, _| {
         state.require_cluster()?;
-        require_external_tls(state)
+        require_external_cluster_with_tls(state)
     },
     act: |user, cluster, _| Box::pin(user.trust_cluster_peer_ca(&cluster.name)),
     ..ACTION_DEFAULTS
@@ -86,7 +86,7 @@ static STOP_TRUSTING_EXTERNAL_CA: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;
         state.awaits_signer = true;
-        require_external_tls(state)
+        require_external_cluster_with_tls(state)
     },
     act: |user, cluster, _| Box::pin(user.retire_external_ca(&cluster.name)),
     ..ACTION_DEFAULTS

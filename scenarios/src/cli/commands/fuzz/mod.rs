@@ -17,7 +17,7 @@ mod worker;
 pub(super) use campaign::FuzzCampaignMode;
 use chaos::faults::Fault;
 pub(super) use merge::merge_shards;
-pub(super) use saved_failures::skipped_scenario_files;
+pub(super) use saved_failures::files_not_loaded_as_saved_failures;
 pub(super) use worker::worker_args;
 
 use self::{campaign::FuzzCampaign, generator::ScenarioGenerator, reports::CampaignOutcome};

@@ -34,7 +34,9 @@ pub(super) struct KnownFailureFile {
 
 /// Returns the scenario files in `folder` that the fuzzer does not load as regression tests. Such a file is either not
 /// named `fuzz-SEED.scenario` or cannot be parsed.
-pub(in crate::cli::commands) fn skipped_scenario_files(folder: &Path) -> BTreeSet<PathBuf> {
+pub(in crate::cli::commands) fn files_not_loaded_as_saved_failures(
+    folder: &Path,
+) -> BTreeSet<PathBuf> {
     let is_loaded = |it: &Path| seed_from_file_name(it).is_some() && read_scenario(it).is_some();
     scenario_files_in(folder).filter(|path| !is_loaded(path)).collect()
 }
