@@ -409,8 +409,8 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
         return Ok(());
     }
     let message = format!(
-        "the member list exceeds the operator's limits ({MAX_LISTED_MEMBERS} members, \
-         {MAX_URLS_PER_MEMBER} URLs per member, {MAX_MEMBER_ENTRY_BYTES} bytes per member)"
+        "the member list exceeds the operator's limit of {MAX_LISTED_MEMBERS} members, each with \
+         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_ENTRY_BYTES} bytes"
     );
     Err(EtcdCallError::ResponseTooLarge(message))
 }

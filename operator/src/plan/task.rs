@@ -114,8 +114,8 @@ impl fmt::Display for Task {
                 )
             }
             Self::DiscardRestoredData { .. } => f.write_str(
-                "mark the restored data on the first member's PVC as unusable, because that data \
-                 is out of date or damaged",
+                "discard the outdated or damaged data that an earlier restore left on the first \
+                 member's PVC",
             ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {

@@ -95,9 +95,7 @@ pub enum InvalidSpec {
     #[error("{0}")]
     CertificateAwaited(String),
     /// The cluster lacks certificates, and the operator cannot issue them because the cluster is paused.
-    #[error(
-        "{0}. To let the operator issue certificates, remove the annotation {PAUSED_ANNOTATION}"
-    )]
+    #[error("{0}. To unpause the cluster, remove the annotation {PAUSED_ANNOTATION}")]
     PausedWithoutCertificates(String),
     /// A metadata field that the API server always sets is missing, so the object was never stored.
     #[error(

@@ -22,7 +22,7 @@ struct StoredObject {
     modified: Timestamp,
 }
 
-/// A requirement that uploads have a checksum or request encryption. Tests enable one to simulate a stricter bucket.
+/// A requirement that uploads carry a checksum or ask for encryption. Tests enable one to simulate a stricter bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UploadRule {
     /// Object Lock is enabled, so every upload and part must have a checksum.

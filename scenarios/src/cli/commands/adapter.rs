@@ -57,7 +57,7 @@ pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, Command
         if has_said || ["read.memory", "read.target"].contains(&key) {
             println!("{key:<16} {last}");
         } else {
-            println!("{key:<16} NEVER: {last}");
+            println!("{key:<16} NEVER had a usable value. Last result: {last}");
             verdict = verdict.worse(Verdict::Liveness);
         }
     }
