@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::in_place::pending_restore_wait_reason;
 use crate::{
     api::{
-        BackupWaitReason, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
+        BackupWaitReason, PAUSED_ANNOTATION, REASON_RESTORE_REJECTED, RestorePhase, RestoreStatus,
         restore_target::RestoreTarget,
     },
     cluster::identity::RESTORE_ANNOTATION,
@@ -126,9 +126,9 @@ fn reject_if_target_in_future(
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let obstacle = store_check_obstacle(desired, observed, now)?;
             Some(format!(
-                "the cluster had only reached revision {current}, and a revision from before a \
-                 quorum recovery can be restored only without delay. The cause of the delay was \
-                 \"{obstacle}\""
+                "the cluster had only reached revision {current}, so check the revision for a typo. \
+                 A revision that a quorum recovery discarded can be restored once this problem is \
+                 fixed: {obstacle}"
             ))
         }
     }
@@ -138,7 +138,7 @@ fn reject_if_target_in_future(
 /// During such a delay the cluster could reach a mistyped revision, which would then pass that check.
 fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     if desired.paused {
-        return Some("spec.paused is true".to_owned());
+        return Some(format!("the annotation {PAUSED_ANNOTATION} is set"));
     }
     let Waiting::RestorePending { why, fault } = pending_restore_wait_reason(desired, observed)?
     else {
@@ -149,8 +149,10 @@ fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) 
     let is_overdue =
         requested_at.is_some_and(|it| now.duration_since(it.0) > STORE_CHECK_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
-    let is_backup_stuck = reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue);
-    (fault || is_backup_stuck).then_some(why)
+    if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
+        return Some("the EtcdBackup of the current data is failing or has not started".to_owned());
+    }
+    fault.then_some(why)
 }
 
 /// Returns the highest revision that the cluster can have reached. Uses a follower's database if the leader is external
