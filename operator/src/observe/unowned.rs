@@ -227,8 +227,8 @@ fn to_unowned_object<K: Resource<DynamicType = ()>>(
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
             "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running: an EtcdCluster with another name can join them \
-             (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
+             Its members may still be running. To keep their data, an EtcdCluster with another name \
+             can join them (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
             identity.name
         ),
         (None, None) => "an unknown owner".to_owned(),

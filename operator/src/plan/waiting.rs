@@ -537,7 +537,7 @@ impl Waiting {
                 Refused,
                 message!(
                     "a {kind} named {name} already exists and belongs to {owner}. The operator leaves \
-                     that object unchanged and creates nothing. Give this EtcdCluster another name"
+                     the {kind} unchanged and creates nothing. Give this EtcdCluster another name"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
