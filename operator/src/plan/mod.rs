@@ -40,7 +40,7 @@ pub(crate) use membership::{
     deleted_claim::member_name_with_deleted_pvc, evacuate::deleted_pvc_wait_reason,
     grow::LEARNER_TIMEOUT, removal_backup::is_pre_removal_backup_due,
 };
-use membership::{evacuate, external_members, external_removal};
+use membership::{evacuate, external_members, external_removal, last_copy};
 use outcome::RuleOutcome;
 pub use pending_approvals::Approval;
 pub(crate) use pending_approvals::pending_approvals;
@@ -171,7 +171,7 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     if plan.waiting.as_ref().is_some_and(Waiting::awaits_pod) {
         plan.waiting = pod_rejection_wait_reason(desired, observed).or(plan.waiting);
     }
-    plan
+    last_copy::retain_before_pod_deletion(plan, observed)
 }
 
 /// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, unless the plan already has a step. This
@@ -221,10 +221,6 @@ fn plan_without_quorum(
     no_quorum_reason: &str,
 ) -> Plan {
     let mut plan = plan_unknown_membership(desired, observed, now, no_quorum_reason);
-    if let Some(retain) = recovery::recover::retain_volume_of_removed_member(desired, observed, now)
-    {
-        return Plan { action: Some(retain), replicas: None, ..plan }.with_rule(names::RECOVER);
-    }
     let planned = plan.action.take();
     let ordinal = planned.as_ref().and_then(Action::ordinal);
     let guarded =

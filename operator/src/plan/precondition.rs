@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::{Action, DataLoss, Plan, RemovalReason, RestartReason, Waiting};
+use super::{Action, DataLoss, Plan, RemovalReason, RestartReason, Waiting, membership::last_copy};
 use crate::{
     observe::{ClaimView, Observed},
     validate::Desired,
@@ -48,7 +48,9 @@ impl fmt::Display for Precondition {
                 f.write_str("the removal is still approved and the other members still answer")
             }
             Self::OthersAnswer(_) => f.write_str("the other members still answer"),
-            Self::KeepsVolume(_) => f.write_str("the member's PVC is not being deleted"),
+            Self::KeepsVolume(ordinal) => {
+                write!(f, "the PVC of member {ordinal} is not being deleted")
+            }
             Self::LacksClaim(_) => f.write_str("the member still has no usable PVC"),
             Self::IsOpen(node) => write!(f, "node {node} accepts new pods"),
             Self::MayBeMade(_) => f.write_str("Kubernetes would admit the member's new pod"),
@@ -166,6 +168,7 @@ fn restart_preconditions(
     let is_volume_gone = why == RestartReason::VolumeGone;
     let relies_on_pvc = is_outdated || (observed.is_pvc_intact(ordinal) && !is_volume_gone);
     vec![
+        last_copy::voter_needed_for_pod_deletion(observed, ordinal).map(Precondition::KeepsVolume),
         is_volume_gone.then_some(Precondition::LacksClaim(ordinal)),
         runs.and_then(|pod| pod.node.clone()).map(Precondition::IsOpen),
         serves.then_some(Precondition::MayBeMade(ordinal)),

@@ -348,7 +348,7 @@ fn an_unannotated_pvc_of_a_deleted_cluster_may_go_only_if_a_majority_remains() {
 }
 
 #[test]
-fn the_volume_of_a_removed_member_is_retained_if_no_voter_has_data() {
+fn scaling_to_zero_retains_the_volume_of_a_removed_member_if_no_voter_responds() {
     let retains = |size, voter: &str| {
         let (desired, mut observed) = read(&format!(
             "want {size} on 3.5.21 bootstrapped
@@ -367,7 +367,42 @@ fn the_volume_of_a_removed_member_is_retained_if_no_voter_has_data() {
             && plan.replicas.is_none()
     };
     assert!(retains(0, "down"));
-    assert!(retains(3, "down crashes 6 says no-data"));
     assert!(!retains(3, "down"));
     assert!(!retains(0, "alone"));
+}
+
+#[test]
+fn the_old_volume_of_a_learner_is_released_only_while_a_voter_has_its_pvc() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         demo-0 leader
+         demo-1 learner
+         demo-2 voter",
+    );
+    let old = observed.claims.get_mut(&1).expect("a claim");
+    (old.terminating, old.data_of) = (true, "c/f0/u/3.5.21".parse().ok());
+    for voter in [0, 2] {
+        let restart = audited_action(&desired, &observed).expect("an action");
+        assert!(matches!(restart, Action::RestartPod { ordinal: 1, .. }), "{restart}");
+        assert!(restart.preconditions(&observed).contains(&Precondition::KeepsVolume(voter)));
+        observed.claims.remove(&voter);
+    }
+    let retain = audited_action(&desired, &observed);
+    assert!(matches!(retain, Some(Action::KeepVolume { ordinal: 1, .. })), "{retain:?}");
+}
+
+#[test]
+fn a_dead_voter_with_a_pvc_does_not_count_as_a_durable_copy() {
+    let (desired, mut observed) = read(
+        "want 3 on 3.5.21 bootstrapped
+         demo-0 leader
+         demo-1 learner
+         demo-2 voter
+         demo-3 voter down",
+    );
+    observed.claims.retain(|ordinal, _| [1, 3].contains(ordinal));
+    let old = observed.claims.get_mut(&1).expect("a claim");
+    (old.terminating, old.data_of) = (true, "c/f0/u/3.5.21".parse().ok());
+    let retain = audited_action(&desired, &observed);
+    assert!(matches!(retain, Some(Action::KeepVolume { ordinal: 1, .. })), "{retain:?}");
 }

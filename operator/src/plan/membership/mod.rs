@@ -7,6 +7,7 @@ pub(super) mod evacuate;
 pub(super) mod external_members;
 pub(super) mod external_removal;
 pub(super) mod grow;
+pub(super) mod last_copy;
 pub(super) mod peer_urls;
 pub(super) mod removal_backup;
 pub(super) mod replace;

@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{evacuate, external_members, replace_volumes, steps};
+use super::{evacuate, external_members, last_copy, replace_volumes, steps};
 use crate::{
     etcd::Member,
     observe::{ClaimView, DroppedMemberDataRetention, PodView},
@@ -198,7 +198,7 @@ pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutco
             }
     });
     let Some((&ordinal, claim)) = stale else { return RuleOutcome::Settled };
-    let may_be_last_copy = evacuate::are_all_voter_pvcs_deleted(cluster);
+    let may_be_last_copy = !last_copy::has_durable_copy(cluster.observed);
     // Without a healthy quorum, no new member needs the ordinal, and the user may have to restore from this PVC.
     if may_be_last_copy && !cluster.gate.has_quorum() {
         return RuleOutcome::Settled;

@@ -306,27 +306,6 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     Some(retain_volume(*ordinal, claim))
 }
 
-/// Retains the volume of a removed member if no voter is known to have data. That member's PVC is already deleted, so
-/// its volume, which may hold the last copy, would disappear with its pod.
-pub(in crate::plan) fn retain_volume_of_removed_member(
-    desired: &Desired,
-    observed: &Observed,
-    now: Timestamp,
-) -> Option<Action> {
-    let (ordinal, claim) = observed.claims.iter().find(|(_, claim)| {
-        let is_removed = claim.data_of.as_ref().is_some_and(|data| {
-            observed.status.cluster_id.as_ref() == Some(&data.cluster)
-                && observed.status.members.iter().all(|it| it.id != data.member)
-        });
-        is_removed && claim.terminating && claim.bound && claim.kept.is_none()
-    })?;
-    let loss = QuorumLoss::from_observed(desired, observed, now);
-    let stops_pods = desired.size == 0 && observed.stateful_set_replicas() > 0;
-    let has_other_copy = !loss.survivors.is_empty() || loss.external > 0;
-    (!has_other_copy && (stops_pods || !loss.lost.is_empty()))
-        .then(|| retain_volume(*ordinal, claim))
-}
-
 /// Returns an action that retains the volume of a member that a quorum recovery removed. Skips terminating PVCs.
 ///
 /// This is a fallback for recoveries started by the operator's first release. Later releases retain the volumes before

@@ -1,0 +1,65 @@
+//! Protects the volume of a removed member while it may hold the last durable copy of the data.
+//!
+//! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
+//! voters can lose their volumes in between.
+
+use super::deleted_claim::is_claim_deleted;
+use crate::{
+    observe::{ClaimView, Observed},
+    plan::{Action, Plan, recovery::recover},
+};
+
+/// Returns `plan`, unless it deletes the pod that holds the last durable copy. The result then retains that volume
+/// instead, and a later plan deletes the pod.
+pub(in crate::plan) fn retain_before_pod_deletion(plan: Plan, observed: &Observed) -> Plan {
+    let deletes_pod = |pod: u32| {
+        matches!(plan.action, Some(Action::RestartPod { ordinal, .. }) if ordinal == pod)
+            || plan.replicas.is_some_and(|it| (it..observed.stateful_set_replicas()).contains(&pod))
+    };
+    let mut claims = observed.claims.iter();
+    let released = claims.find(|(ordinal, claim)| {
+        deletes_pod(**ordinal) && is_deleted_claim_of_removed_member(observed, claim)
+    });
+    match released.filter(|_| !has_durable_copy(observed)) {
+        Some((ordinal, claim)) => {
+            Plan { action: Some(recover::retain_volume(*ordinal, claim)), replicas: None, ..plan }
+        }
+        None => plan,
+    }
+}
+
+/// If deleting the pod at `ordinal` releases a removed member's volume, returns the voter whose PVC makes that safe.
+pub(in crate::plan) fn voter_needed_for_pod_deletion(
+    observed: &Observed,
+    ordinal: u32,
+) -> Option<u32> {
+    observed.claims.get(&ordinal).filter(|it| is_deleted_claim_of_removed_member(observed, it))?;
+    voter_with_durable_copy(observed)
+}
+
+/// Whether `claim` is terminating, is not retained yet, and holds the data of a former member of this cluster.
+fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) -> bool {
+    let Some(data) = &claim.data_of else { return false };
+    let is_member = || match observed.membership.members() {
+        Some(members) => members.iter().any(|it| format!("{:x}", it.id) == data.member),
+        None => observed.status.members.iter().any(|it| it.id == data.member),
+    };
+    let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
+    is_at_risk && observed.status.cluster_id.as_ref() == Some(&data.cluster) && !is_member()
+}
+
+/// Whether a responding voter is external, or has a PVC that was not deleted.
+pub(super) fn has_durable_copy(observed: &Observed) -> bool {
+    voter_with_durable_copy(observed).is_some() || observed.others.reports().any(|it| !it.learner)
+}
+
+/// Returns the ordinal of a voter that responds, and whose PVC was not deleted.
+fn voter_with_durable_copy(observed: &Observed) -> Option<u32> {
+    observed.claims.keys().copied().find(|&ordinal| {
+        let voter = observed.report_by_ordinal(ordinal).filter(|it| !it.learner);
+        voter.is_some_and(|it| {
+            let record = observed.member_status_by_id(it.member_id);
+            observed.is_pvc_intact(ordinal) && !is_claim_deleted(observed, ordinal, record)
+        })
+    })
+}
