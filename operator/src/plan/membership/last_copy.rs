@@ -3,7 +3,6 @@
 //! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
 //! voters can lose their volumes in between.
 
-use super::deleted_claim::is_claim_deleted;
 use crate::{
     observe::{ClaimView, Observed},
     plan::{Action, Plan, recovery::recover},
@@ -53,13 +52,13 @@ pub(super) fn has_durable_copy(observed: &Observed) -> bool {
     voter_with_durable_copy(observed).is_some() || observed.others.reports().any(|it| !it.learner)
 }
 
-/// Returns the ordinal of a voter that responds, and whose PVC was not deleted.
+/// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
 fn voter_with_durable_copy(observed: &Observed) -> Option<u32> {
-    observed.claims.keys().copied().find(|&ordinal| {
-        let voter = observed.report_by_ordinal(ordinal).filter(|it| !it.learner);
-        voter.is_some_and(|it| {
-            let record = observed.member_status_by_id(it.member_id);
-            observed.is_pvc_intact(ordinal) && !is_claim_deleted(observed, ordinal, record)
-        })
+    observed.claims.iter().find_map(|(&ordinal, claim)| {
+        let voter = observed.report_by_ordinal(ordinal).filter(|it| !it.learner)?;
+        let recorded =
+            observed.member_status_by_id(voter.member_id).and_then(|it| it.volume.as_ref());
+        let is_same_claim = recorded.is_none_or(|uid| *uid == claim.uid);
+        (is_same_claim && claim.has_volume() && !claim.terminating).then_some(ordinal)
     })
 }
