@@ -49,16 +49,27 @@ fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) ->
 
 /// Whether a responding voter is external, or has a PVC that was not deleted.
 pub(super) fn has_durable_copy(observed: &Observed) -> bool {
-    voter_with_durable_copy(observed).is_some() || observed.others.reports().any(|it| !it.learner)
+    voter_with_durable_copy(observed).is_some()
+        || observed.others.reports().any(|it| is_voter(observed, it.member_id))
 }
 
 /// Returns the ordinal of a responding voter that still has the PVC on which it last responded.
 fn voter_with_durable_copy(observed: &Observed) -> Option<u32> {
     observed.claims.iter().find_map(|(&ordinal, claim)| {
-        let voter = observed.report_by_ordinal(ordinal).filter(|it| !it.learner)?;
+        let voter =
+            observed.report_by_ordinal(ordinal).filter(|it| is_voter(observed, it.member_id))?;
         let recorded =
             observed.member_status_by_id(voter.member_id).and_then(|it| it.volume.as_ref());
         let is_same_claim = recorded.is_none_or(|uid| *uid == claim.uid);
         (is_same_claim && claim.has_volume() && !claim.terminating).then_some(ordinal)
     })
+}
+
+/// Whether `id` is a voter in the last known membership. A member's own response is not enough, because a removed member
+/// can keep responding.
+fn is_voter(observed: &Observed, id: u64) -> bool {
+    match observed.membership.members() {
+        Some(members) => members.iter().any(|it| it.id == id && !it.learner),
+        None => observed.member_status_by_id(id).is_some_and(|it| !it.learner),
+    }
 }
