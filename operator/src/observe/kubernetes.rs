@@ -11,7 +11,7 @@ use kube::{
 };
 
 use crate::{
-    api::{EtcdCluster, MemberStatus, PeerConnections},
+    api::{EtcdCluster, MemberStatus, PeerConnections, version::EtcdVersion},
     backend::Backend,
     cluster::{
         desired::Desired,
@@ -183,6 +183,15 @@ fn rebuild_members_from_pvcs(
                     if *over_tls { PeerConnections::Secure } else { PeerConnections::Plain };
             }
         }
+    }
+    // Edits of `spec.version` are validated against this version, also before the members have a quorum.
+    let versions = observed
+        .status
+        .members
+        .iter()
+        .filter_map(|it| it.version.as_ref()?.parse::<EtcdVersion>().ok());
+    if let Some(highest) = versions.max() {
+        observed.status.version = Some(highest.to_string());
     }
     // The members may have joined an external cluster. The membership that a quorum reports settles this later.
     observed.status.guest = observed.status.cluster_id.is_some();
