@@ -3,7 +3,7 @@
 use super::data_loss::is_running_from_current_pvc;
 use crate::{
     api::MemberStatus,
-    observe::{Observed, PodView},
+    observe::{ClaimView, Observed, PodView},
     validate::Desired,
 };
 
@@ -59,4 +59,17 @@ pub(super) fn is_claim_deleted(
         (Some(claim), None) => serves && (claim.terminating || !claim.has_volume()),
         _ => serves,
     }
+}
+
+/// Whether the PVC on which the member last responded is gone or already replaced.
+pub(super) fn has_lost_its_volume(observed: &Observed, ordinal: u32, id: u64) -> bool {
+    let claim = observed.claims.get(&ordinal);
+    let record = observed.member_status_by_id(id);
+    let known = record.and_then(|record| record.volume.as_ref());
+    claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
+}
+
+/// Whether `claim` was deleted and its volume is not retained, so that the volume lasts only as long as its pod.
+pub(in crate::plan) fn is_volume_at_risk(claim: &ClaimView) -> bool {
+    claim.terminating && claim.bound && claim.kept.is_none()
 }

@@ -4,7 +4,10 @@
 //! one at a time. Each is removed only after its replacement is a voter, so the cluster stays at its desired size.
 
 use super::{
-    deleted_claim::{is_claim_deleted, member_name_with_deleted_pvc, would_pod_deletion_lose_data},
+    deleted_claim::{
+        has_lost_its_volume, is_claim_deleted, member_name_with_deleted_pvc,
+        would_pod_deletion_lose_data,
+    },
     steps,
 };
 use crate::{
@@ -63,7 +66,7 @@ pub(super) fn are_all_voter_pvcs_deleted(cluster: &Cluster<'_>) -> bool {
     cluster.external_voters().next().is_none()
         && cluster.voters().all(|(ordinal, member)| {
             observed.claims.get(&ordinal).is_some_and(|claim| claim.terminating)
-                || has_lost_its_volume(observed, ordinal, member)
+                || has_lost_its_volume(observed, ordinal, member.id)
         })
 }
 
@@ -116,7 +119,9 @@ fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)>
         .filter(|(ordinal, member)| {
             is_serving_from_deleted_pvc(cluster, *ordinal, member) == Some(true)
         })
-        .max_by_key(|(ordinal, member)| (has_lost_its_volume(observed, *ordinal, member), *ordinal))
+        .max_by_key(|(ordinal, member)| {
+            (has_lost_its_volume(observed, *ordinal, member.id), *ordinal)
+        })
 }
 
 fn is_serving_from_intact_pvc(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member)) -> bool {
@@ -132,14 +137,6 @@ fn is_serving_from_deleted_pvc(
     let observed = cluster.observed;
     observed.report_by_id(member.id)?;
     Some(is_claim_deleted(observed, ordinal, observed.member_status_by_id(member.id)))
-}
-
-/// Whether the PVC on which the member last responded is gone or already replaced.
-fn has_lost_its_volume(observed: &Observed, ordinal: u32, member: &Member) -> bool {
-    let claim = observed.claims.get(&ordinal);
-    let record = observed.member_status_by_id(member.id);
-    let known = record.and_then(|record| record.volume.as_ref());
-    claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
 /// Prevents the restart of a pod whose PVC was deleted, because that would destroy the member's data.

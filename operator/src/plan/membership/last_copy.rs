@@ -3,6 +3,7 @@
 //! The operator deletes that member's PVC at once, but Kubernetes keeps the volume until the member's pod is gone. The
 //! voters can lose their volumes in between.
 
+use super::deleted_claim::{has_lost_its_volume, is_volume_at_risk};
 use crate::{
     observe::{ClaimView, Observed},
     plan::{Action, Plan, recovery::recover},
@@ -43,8 +44,9 @@ fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) ->
         Some(members) => members.iter().any(|it| format!("{:x}", it.id) == data.member),
         None => observed.status.members.iter().any(|it| it.id == data.member),
     };
-    let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
-    is_at_risk && observed.status.cluster_id.as_ref() == Some(&data.cluster) && !is_member()
+    is_volume_at_risk(claim)
+        && observed.status.cluster_id.as_ref() == Some(&data.cluster)
+        && !is_member()
 }
 
 /// Whether a responding voter is external, or has a PVC that was not deleted.
@@ -58,10 +60,8 @@ fn voter_with_durable_copy(observed: &Observed) -> Option<u32> {
     observed.claims.iter().find_map(|(&ordinal, claim)| {
         let voter =
             observed.report_by_ordinal(ordinal).filter(|it| is_voter(observed, it.member_id))?;
-        let recorded =
-            observed.member_status_by_id(voter.member_id).and_then(|it| it.volume.as_ref());
-        let is_same_claim = recorded.is_none_or(|uid| *uid == claim.uid);
-        (is_same_claim && claim.has_volume() && !claim.terminating).then_some(ordinal)
+        (!claim.terminating && !has_lost_its_volume(observed, ordinal, voter.member_id))
+            .then_some(ordinal)
     })
 }
 

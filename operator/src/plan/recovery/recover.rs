@@ -31,7 +31,8 @@ use crate::{
         bootstrap::CONFIG_REFRESH_PERIOD,
         first_pod_problem,
         membership::{
-            data_loss::is_running_from_current_pvc, deleted_claim::would_pod_deletion_lose_data,
+            data_loss::is_running_from_current_pvc,
+            deleted_claim::{is_volume_at_risk, would_pod_deletion_lose_data},
             external_members,
         },
         outcome::RuleOutcome,
@@ -298,8 +299,7 @@ pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     except: Option<u32>,
 ) -> Option<Action> {
     let (ordinal, claim) = observed.claims.iter().find(|(ordinal, claim)| {
-        let is_at_risk = claim.terminating && claim.bound && claim.kept.is_none();
-        is_at_risk
+        is_volume_at_risk(claim)
             && except != Some(**ordinal)
             && would_pod_deletion_lose_data(desired, observed, **ordinal)
     })?;
