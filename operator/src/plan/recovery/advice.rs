@@ -26,9 +26,9 @@ use crate::{
 /// The manual step that the conditions ask for if a running external member blocks a quorum recovery.
 pub const STOP_EXTERNAL_MEMBERS_STEP: &str = "stop the external members permanently";
 
-const RECREATE_UNUSED_CLUSTER_HINT: &str = ". The operator has never seen this cluster serve requests. If no \
-     client has used the cluster, you can instead delete the EtcdCluster and its PVCs, and create \
-     the EtcdCluster again";
+const RECREATE_UNUSED_CLUSTER_HINT: &str = ". Alternatively, if no client has ever written data, \
+    delete the EtcdCluster and its PVCs and start over (the operator has never seen this cluster \
+    serve requests)";
 
 /// Advice for a member that cannot be restarted because its PVC was deleted.
 pub(in crate::plan) const SAVE_DATA_FIRST_HINT: &str = "its PVC was deleted, and the data lasts \
@@ -55,13 +55,16 @@ pub(in crate::plan) fn quorum_loss_advice(
     let learner = LearnerDataCopy::with_highest_revision(desired, observed, now)
         .filter(|_| approval.is_some());
     if let Some((survivor, approval)) = loss.survivors.first().zip(approval) {
-        let mut advice = advice_with_survivor(desired, observed, survivor, approval, now);
-        if let Some(learner) = learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
-            let steps = learner_restore_advice(desired, observed, &learner);
-            advice.message = format!(
-                "{steps}. There is a second option, which loses more data. {}",
-                capitalize(&advice.message)
-            );
+        let start = match learner.filter(|it| is_learner_data_newest(it, survivor, observed)) {
+            Some(learner) => format!(
+                "{}. A second option, which loses more data, is to",
+                learner_restore_advice(desired, observed, &learner)
+            ),
+            None => "if you cannot bring back the missing members,".to_owned(),
+        };
+        let mut advice = advice_with_survivor(desired, observed, survivor, approval, &start, now);
+        for warning in recovery_warnings(desired, observed).iter().rev() {
+            advice.message = format!("{warning}. {}", capitalize(&advice.message));
         }
         return advice;
     }
@@ -92,18 +95,20 @@ pub(in crate::plan) fn deleted_claim_advice(
     let stored = stored.filter(|stored| revision.is_some_and(|it| it <= *stored));
     let Some((stored, restore)) = stored.zip(restore_request_for_latest_backup(observed, now))
     else {
-        let steps = capitalize(&save_data_advice(desired, observed, ordinal));
-        let message = format!("the operator cannot restart {member}. {steps}");
+        let message = format!(
+            "a quorum recovery would have to restart {member}, but {}. To use the saved file, \
+             create an EtcdCluster with another name from it (spec.bootstrap.restore.file)",
+            save_data_advice(desired, observed, ordinal)
+        );
         return Advice { message, ..Advice::default() };
     };
+    let Advice { message: steps, approvals } = restore_steps(&desired.identity, observed, restore);
     let message = format!(
-        "member {member} cannot be restarted, because its PVC was deleted. The backup store has \
-         all of the member's writes, so restore revision {stored} with {}{}",
-        restore.kubectl_command(&desired.identity),
-        external_members_warning(&desired.identity, observed)
+        "a quorum recovery would restart {member} and so destroy its data, because its PVC was \
+         deleted. Instead, restore revision {stored}, the latest in the backup store, which \
+         includes every write that {member} has. To restore, {steps}"
     );
-    let advice = Advice { message, approvals: vec![restore] };
-    prepend_external_removal_step(&desired.identity, observed, advice)
+    Advice { message, approvals }
 }
 
 /// Returns advice on how to save the data of a member whose PVC was deleted. If another volume, an external voter or a
@@ -135,22 +140,19 @@ pub(in crate::plan) fn save_data_advice(
     )
 }
 
-/// Prepends the step that removes the external voters, because a restore does not start while they exist.
-fn prepend_external_removal_step(
-    identity: &ClusterIdentity,
-    observed: &Observed,
-    mut advice: Advice,
-) -> Advice {
-    if let Some((names, removal)) = external_removal::voter_removal_approval(identity, observed) {
+/// Returns the steps that start `restore`. They first remove any external voters, because a restore does not start
+/// while those exist.
+fn restore_steps(identity: &ClusterIdentity, observed: &Observed, restore: Approval) -> Advice {
+    let mut message = external_members_warning(identity, observed);
+    let mut approvals = Vec::new();
+    if let Some((_, removal)) = external_removal::voter_removal_approval(identity, observed) {
         let command = removal.kubectl_command(identity);
-        advice.message = format!(
-            "before a restore can start, you must confirm the permanent loss of the external \
-             members ({names}) with {command}. {}",
-            capitalize(&advice.message)
-        );
-        advice.approvals.insert(0, removal);
+        message = format!("{message}confirm their loss with {command}. Finally, ");
+        approvals.push(removal);
     }
-    advice
+    let message = format!("{message}run this command as is: {}", restore.kubectl_command(identity));
+    approvals.push(restore);
+    Advice { message, approvals }
 }
 
 /// Returns advice if an external voter is running but the operator cannot log in to check its data. A quorum recovery
@@ -160,11 +162,12 @@ pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advic
     let voter =
         voters.find(|it| it.endpoints.iter().any(|url| observed.others.locked.contains(url)))?;
     let message = format!(
-        "the external member {} still runs and may have the newest data, but the operator cannot \
-         log in to it. If the other voters cannot be brought back: (1) save that member's data \
-         directory, (2) {STOP_EXTERNAL_MEMBERS_STEP}, (3) delete any Service that routes \
-         their client URLs to this cluster. Then check the status for the next command",
-        voter.name
+        "the external member {name} still runs and may have the newest data, but the operator \
+         cannot log in to it. A recovery now could cause a split brain. If you cannot bring back \
+         the missing voters, save the data directory of {name}, {STOP_EXTERNAL_MEMBERS_STEP}, and \
+         delete any Service that points their addresses at this cluster. This message will then \
+         show how to recover",
+        name = voter.name
     );
     Some(Advice { message, ..Advice::default() })
 }
@@ -181,29 +184,28 @@ fn responding_external_member_advice(observed: &Observed, loss: &QuorumLoss) -> 
     let voters =
         answers.filter_map(|(url, it)| Some((url, it.as_ref().ok().filter(is_our_voter)?)));
     let newest = voters.max_by_key(|(_, report)| report.raft_index);
-    let stop = format!("{STOP_EXTERNAL_MEMBERS_STEP}. Then check the status for the next command");
     // An external learner also blocks the recovery, but is not a recovery source.
     let newest_index = newest.map_or(0, |(_, report)| report.raft_index);
     let up_to_date = loss.survivors.first().filter(|it| it.index >= newest_index);
     if let Some(Survivor { member, .. }) = up_to_date {
         return Some(format!(
-            "if the other voters cannot be brought back, recover from {member}, which has the \
-             newest data of the responding voters. To avoid a split brain, first {stop}"
+            "if you cannot bring back the missing voters, {STOP_EXTERNAL_MEMBERS_STEP} to avoid a \
+             split brain. This message will then show how to recover from {member}, which has the \
+             newest data of the voters that answer"
         ));
     }
     let (url, _) = newest?;
     // The external member chooses this URL, and the user pastes the command into a shell.
     let is_plain = url.chars().all(|it| it.is_ascii_alphanumeric() || ":/.-_[]".contains(it));
     let url = format!("'{}'", if is_plain { url } else { "MEMBER_CLIENT_URL" });
-    let stored =
-        backed_up_revision(observed).map(|it| format!(" The backup store has revision {it}."));
+    let stored = backed_up_revision(observed).map(|it| format!(" (revision {it})"));
     let stored = stored.unwrap_or_default();
     Some(format!(
-        "an external member has the newest data, and the operator cannot restart it. If the other \
-         voters cannot be brought back, run `etcdctl snapshot save --endpoints={url} etcd.db`. \
-         Then create an EtcdCluster with another name from that file \
-         (spec.bootstrap.restore.file).{stored} To use this cluster's volumes or backups instead, \
-         {stop}"
+        "an external member has the newest data, but the operator can recover only from its own \
+         members. If you cannot bring back the missing voters, run `etcdctl snapshot save \
+         --endpoints={url} etcd.db`. Then create an EtcdCluster with another name from that file \
+         (spec.bootstrap.restore.file). To use a backup{stored} or a remaining volume instead, \
+         {STOP_EXTERNAL_MEMBERS_STEP}, and this message will show the next step"
     ))
 }
 
@@ -218,20 +220,24 @@ fn unresponsive_voter_advice(
     let silent = loss.silent.iter().find(|(member, _)| identity.ordinal_of_name(member).is_some());
     let (mut steps, mut approvals) = (Vec::new(), Vec::new());
     if let Some((member, _)) = silent {
-        steps.push(format!("{member} still has its volume, so bring back its node"));
+        steps.push(format!(
+            "{member} still has its volume, so get its pod running again. If its node is down, \
+             bring the node back"
+        ));
     }
     // Giving up on external members helps only if that leaves a backup or a learner to continue with.
     let external = external_removal::voter_removal_approval(identity, observed);
     if let Some((names, removal)) = external.filter(|_| silent.is_none() || has_learner) {
         let command = removal.kubectl_command(identity);
         steps.push(format!(
-            "Bring back the external members ({names}). If you cannot, confirm that they will \
-             never start again: {command}"
+            "Bring back the external members ({names}). If they will never start again, the \
+             operator can give up on them and show how to restore the data. To confirm their loss, \
+             run this command as is: {command}"
         ));
         approvals.push(removal);
     }
     let role = if has_learner { "voter" } else { "member" };
-    let message = format!("no {role} with data answers yet. {}", steps.join(". "));
+    let message = format!("no reachable {role} has the data. {}", steps.join(". "));
     (!steps.is_empty()).then_some(Advice { message, approvals })
 }
 
@@ -261,7 +267,8 @@ fn learner_restore_advice(
     }
     let steps = database_restore_steps(identity, learner.ordinal, learner.id);
     format!(
-        "{copy}, but etcd cannot restart a cluster from a learner. If the voters cannot be brought back, {steps}"
+        "{copy}, which you can restore only into a new cluster. If you cannot bring back the \
+         voters, {steps}"
     )
 }
 
@@ -271,31 +278,35 @@ fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> 
     let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
     let directory = directory.trim_start_matches(DATA_MOUNT).trim_start_matches('/');
     format!(
-        "run `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`. Then restore the copy \
-         into an EtcdCluster with another name, using `bootstrap: {{restore: {{store: {{volume: \
-         {{claimName: {claim}}}}}, file: {directory}/member/snap/db}}}}`"
+        "free the PVC with `kubectl scale etcdcluster {name} -n {namespace} --replicas 0`, which \
+         keeps the data. Then create an EtcdCluster with another name, and copy this into its spec \
+         as is: `bootstrap: {{restore: {{store: {{volume: {{claimName: {claim}}}}}, file: \
+         {directory}/member/snap/db}}}}`"
     )
 }
 
 /// Returns a hint for the user that a former member's volume may hold the last copy of the data. For example, a quorum
-/// recovery leaves such volumes behind.
-fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<String> {
+/// recovery leaves such volumes behind. The hint has two parts, which go before and after the restore command.
+fn former_member_hint(identity: &ClusterIdentity, observed: &Observed) -> Option<(String, String)> {
+    const MAY_BE_NEWER: &str = ", which may hold newer data than any backup";
     let on_claim = observed.claims.iter().find_map(|(ordinal, claim)| {
         let data = claim.data_of.as_ref().filter(|_| !claim.terminating)?;
         let id = parse_member_id(&data.member)?;
         let is_former = observed.status.cluster_id.as_ref() == Some(&data.cluster)
             && observed.member_status_by_id(id).is_none();
         is_former.then(|| {
-            format!(
-                ". The PVC of the former member {} may hold a copy of the data that is newer than \
-                 any backup. To use that copy instead, {}",
-                identity.member_name(*ordinal),
-                database_restore_steps(identity, *ordinal, id)
+            let member = identity.member_name(*ordinal);
+            let steps = database_restore_steps(identity, *ordinal, id);
+            (
+                format!(". But first consider the PVC of the former member {member}{MAY_BE_NEWER}"),
+                format!(". To use the data of {member} instead, {steps}"),
             )
         })
     });
-    let retained = ". The PersistentVolumes in status.keptVolumes may also hold copies of the data";
-    on_claim.or_else(|| (!observed.status.kept_volumes.is_empty()).then(|| retained.to_owned()))
+    let retained =
+        format!(". But first check the PersistentVolumes in status.keptVolumes{MAY_BE_NEWER}");
+    let has_retained = !observed.status.kept_volumes.is_empty();
+    on_claim.or_else(|| has_retained.then(|| (retained, String::new())))
 }
 
 fn advice_without_survivor(
@@ -311,37 +322,40 @@ fn advice_without_survivor(
     let revision =
         backed_up_revision(observed).filter(|_| is_continuous_backup_revision_known(observed));
     let what = match (&restore, revision) {
-        _ if repeated.is_some() => "repeat the last restore, as no later backup exists".to_owned(),
-        (Some(_), Some(revision)) => format!("restore revision {revision} from the backup store"),
+        _ if repeated.is_some() => {
+            "repeat this cluster's most recent restore, as nothing was backed up since".to_owned()
+        }
+        (Some(_), Some(revision)) => {
+            format!("restore revision {revision}, the latest in the backup store")
+        }
         (Some(_), None) => "restore the latest state in the backup store".to_owned(),
         (None, _) => "restore an EtcdBackup".to_owned(),
     };
     let command = restore.as_ref().unwrap_or(&any).kubectl_command(&desired.identity);
     let fence = external_members_warning(&desired.identity, observed);
-    let from_store = format!("{what} (the volumes are kept): {command}{fence}");
+    let how = if restore.is_some() { "as is" } else { "with the backup's name in place of BACKUP" };
+    let run = format!("To restore, {fence}run this command {how}: {command}");
     let learner = learner.map(|it| (it.revision, learner_restore_advice(desired, observed, it)));
     let message = match learner {
-        None => format!(
-            "no member with data answers. Bring back a member's node or volume. If you cannot, \
-             {from_store}{}",
-            match has_never_served(observed) {
-                true => RECREATE_UNUSED_CLUSTER_HINT.to_owned(),
+        None => {
+            let (before, after) = match has_never_served(observed) {
+                true => (String::new(), RECREATE_UNUSED_CLUSTER_HINT.to_owned()),
                 false => former_member_hint(&desired.identity, observed).unwrap_or_default(),
-            }
-        ),
-        Some((_, steps)) if restore.is_none() => {
-            format!("no voter with data answers. {}", capitalize(&steps))
-        }
-        Some((Some(copied), steps)) if Some(copied) <= revision => {
+            };
             format!(
-                "no voter with data answers. Bring one back. If you cannot, {from_store}. A \
-                 second option is to use a learner's data, although the backup is at least as \
-                 recent. {}",
-                capitalize(&steps)
+                "no reachable member has the data. Unless you can get a lost volume or node back, \
+                 {what}{before}. {run}{after}"
             )
         }
+        Some((_, steps)) if restore.is_none() => {
+            format!("no reachable voter has the data. {}", capitalize(&steps))
+        }
+        Some((Some(copied), steps)) if Some(copied) <= revision => format!(
+            "no reachable voter has the data. Unless you can bring one back, {what}. {run}. As a \
+             fallback that is no newer than the backup, {steps}"
+        ),
         Some((_, steps)) => format!(
-            "no voter with data answers. {}. Alternatively, {from_store}",
+            "no reachable voter has the data. {}. Alternatively, {what}. {run}",
             capitalize(&steps)
         ),
     };
@@ -365,58 +379,62 @@ fn has_never_served(observed: &Observed) -> bool {
     observed.status.members.iter().all(|it| it.version.is_none() && it.last_seen.is_none())
 }
 
+/// Returns the advice if a voter still has its data. `start` opens the sentence that names the best option.
 fn advice_with_survivor(
     desired: &Desired,
     observed: &Observed,
     survivor: &Survivor,
     approval_value: String,
+    start: &str,
     now: Timestamp,
 ) -> Advice {
     let (identity, member) = (&desired.identity, &survivor.member);
     let recovery = Approval { annotation: RECOVER_QUORUM_ANNOTATION, value: approval_value };
     let warning = external_members_warning(identity, observed);
-    let recover = format!("{}{warning}", recovery.kubectl_command(identity));
+    let recover =
+        format!("{warning}run this command as is: {}", recovery.kubectl_command(identity));
     let revision = observed.revision_from_metrics(survivor.ordinal);
     let restorable = RestorableRevisions::from_backups_and_volumes(BackupAndVolumeRevisions {
         volumes: revision.into_iter().collect(),
         ..backup_store_revisions(observed)
     });
-    let mut start = "if the other members cannot be brought back".to_owned();
-    for warning in recovery_warnings(desired, observed).iter().rev() {
-        start = format!("{warning}. {}", capitalize(&start));
-    }
     if let (Some(revision), Some((stored, RecoverySource::Store)), Some(restore)) =
         (revision, restorable.highest_revision(), restore_request_for_latest_backup(observed, now))
     {
+        let Advice { message: steps, mut approvals } = restore_steps(identity, observed, restore);
         let message = format!(
-            "{start}, restore revision {stored} from the backup store: {}. The surviving member \
-             {member} has only revision {revision}. To recover from {member} alone and lose all \
-             later writes: {recover}",
-            restore.kubectl_command(identity)
+            "{start} restore revision {stored}, the latest in the backup store. To restore, \
+             {steps}. Or recover from {member} alone, which has only revision {revision}, and lose \
+             all later writes. To recover, {recover}"
         );
-        let advice = Advice { message, approvals: vec![restore, recovery] };
-        return prepend_external_removal_step(identity, observed, advice);
+        approvals.push(recovery);
+        return Advice { message, approvals };
     }
     let compared = match (revision, restorable.highest_revision_in_store()) {
         _ if !is_continuous_backup_revision_known(observed) => {
-            ". The continuous backup may have more recent data, but its pod does not answer"
+            ". The continuous backup may have more recent data, so first try to fix the backup \
+             pod, which does not answer"
                 .to_owned()
         }
         (Some(revision), Some(stored)) if revision == stored => {
-            format!(". That member has the same revision as the backup store, {stored}")
+            format!(". Restoring the backup (also at revision {stored}) would lose the same writes")
         }
         (Some(revision), Some(stored)) => {
-            let age = if revision > stored { "newer" } else { "older" };
-            format!(". Its revision {revision} is {age} than revision {stored} in the backup store")
+            let amount = if revision > stored { "more" } else { "less" };
+            format!(
+                ". Restoring the backup (revision {stored}) would lose {amount}, as {member} is at \
+                 revision {revision}"
+            )
         }
-        (None, Some(stored)) => {
-            format!(". Its revision is unknown, and the backup store has revision {stored}")
-        }
+        (None, Some(stored)) => format!(
+            ". The operator cannot tell whether restoring the backup (revision {stored}) would \
+             lose less"
+        ),
         (_, None) => String::new(),
     };
     let message = format!(
-        "{start}, recover from {member} alone{compared}. Writes that only the other members had \
-         will be lost. To recover, run {recover}"
+        "{start} recover from {member} alone. Writes that only other members had will be \
+         lost{compared}. To recover, {recover}"
     );
     Advice { message, approvals: vec![recovery] }
 }
@@ -487,18 +505,22 @@ fn recovery_warnings(desired: &Desired, observed: &Observed) -> Vec<String> {
     let mismatch = mismatch.map(|given| {
         format!(
             "the annotation value {given:?} of etcd.etcd.io/recover-quorum is ignored, because it \
-             does not match this quorum loss"
+             is mistyped or belongs to another outage"
         )
     });
     let stop = observed.second_cluster.map(|_| {
         let first = desired.identity.member_name(0);
-        format!("stop the clients, because {first} accepts writes that will be lost")
+        format!(
+            "stop the clients now, because {first} has restarted as a separate, empty cluster and \
+             accepts writes that will be lost"
+        )
     });
     mismatch.into_iter().chain(stop).collect()
 }
 
 /// Returns a warning that the user must stop the external members before a recovery. Otherwise they could form their
-/// own majority and run beside the recovered cluster. Empty if there are no external members.
+/// own majority and run beside the recovered cluster. The next step follows in the same sentence. Empty
+/// if there are no external members.
 fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> String {
     let names: Vec<&str> =
         observed.recorded_external_members(identity).map(|it| it.name.as_str()).collect();
@@ -506,8 +528,8 @@ fn external_members_warning(identity: &ClusterIdentity, observed: &Observed) -> 
         return String::new();
     }
     format!(
-        ". Before you run that command, make sure that the external members ({}) never start \
-         again",
+        "first make sure that the external members ({}) never start again, to avoid a split \
+         brain. Then ",
         names.join(", ")
     )
 }

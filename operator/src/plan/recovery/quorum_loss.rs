@@ -17,6 +17,9 @@ use crate::{
     validate::Desired,
 };
 
+/// The reason in [`QuorumLoss::silent`] for a voter that the operator does not run.
+const EXTERNAL_REASON: &str = "external";
+
 /// The state of the last known voters of a cluster without quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumLoss {
@@ -114,7 +117,7 @@ impl QuorumLoss {
         let (Some(ordinal), Some(id)) = (desired.identity.ordinal_of_name(&name), id) else {
             return match report {
                 Some(_) => self.external += 1,
-                None => self.silent.push((name, "external".to_owned())),
+                None => self.silent.push((name, EXTERNAL_REASON.to_owned())),
             };
         };
         if let Some(loss) = data_loss::detect_data_loss(observed, ordinal, id, now) {
@@ -138,22 +141,62 @@ impl QuorumLoss {
 impl fmt::Display for QuorumLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
-        for (member, loss) in &self.lost {
-            parts.push(format!("{member} is lost ({loss})"));
+        for (names, is_plural, loss) in group_by_state(self.lost.iter().map(|it| (&it.0, it.1))) {
+            parts.push(match (is_plural, loss) {
+                (false, _) => format!("{names} is lost ({loss})"),
+                (true, DataLoss::VolumeReplaced) => {
+                    format!("{names} are lost (the volumes with their data are gone)")
+                }
+                (true, _) => format!("{names} are lost (for each, {loss})"),
+            });
         }
-        for (member, why) in &self.silent {
-            parts.push(format!("{member} does not answer ({why})"));
+        let silent = self.silent.iter().map(|it| (&it.0, it.1.as_str()));
+        for (names, is_plural, why) in group_by_state(silent) {
+            parts.push(match (is_plural, why) {
+                (false, EXTERNAL_REASON) => format!("The external member {names} does not answer"),
+                (true, EXTERNAL_REASON) => format!("The external members {names} do not answer"),
+                (false, _) => format!("{names} does not answer ({why})"),
+                (true, _) => format!("{names} do not answer (for each, {why})"),
+            });
         }
-        for Survivor { member, term, index, .. } in &self.survivors {
-            let term =
-                term.map_or("not serving clients".to_owned(), |term| format!("raft term {term}"));
-            parts.push(format!("{member} has its data ({term}, index {index})"));
+        let survivors = self.survivors.iter().map(|it| (&it.member, it.term.is_some()));
+        for (names, is_plural, is_serving) in group_by_state(survivors) {
+            let state = if is_plural { "have their data" } else { "has its data" };
+            let note = if is_serving { "" } else { " (not serving clients)" };
+            parts.push(format!("{names} {state}{note}"));
         }
-        if self.external > 0 {
-            parts.push(format!("External voting members still running: {}", self.external));
+        match self.external {
+            0 => {}
+            1 => parts.push("One external voter (not run by this operator) is up".to_owned()),
+            count => {
+                parts.push(format!("{count} external voters (not run by this operator) are up"))
+            }
         }
         f.write_str(&parts.join(". "))
     }
+}
+
+/// Groups members that share a state. Returns each group's names as "a, b and c", whether there are several, and the
+/// state.
+fn group_by_state<'a, T: PartialEq>(
+    members: impl Iterator<Item = (&'a String, T)>,
+) -> Vec<(String, bool, T)> {
+    let mut groups: Vec<(Vec<&str>, T)> = Vec::new();
+    for (name, state) in members {
+        match groups.iter().position(|group| group.1 == state) {
+            Some(index) => groups[index].0.push(name.as_str()),
+            None => groups.push((vec![name.as_str()], state)),
+        }
+    }
+    let describe = |(mut names, state): (Vec<&str>, T)| {
+        let last = names.pop().unwrap_or_default();
+        if names.is_empty() {
+            (last.to_owned(), false, state)
+        } else {
+            (format!("{} and {last}", names.join(", ")), true, state)
+        }
+    };
+    groups.into_iter().map(describe).collect()
 }
 
 /// Returns when the cluster became unavailable. A cluster that is stopped or resuming does not count as unavailable.

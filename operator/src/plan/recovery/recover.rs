@@ -241,7 +241,8 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     }
     // The survivor is the only member, unless one was added manually.
     if let Err(refusal) = cluster.gate.check_restart(id) {
-        let step = format!("restart {member} to finish the quorum recovery");
+        let step =
+            format!("restart {member} to clear the force-new-cluster flag left by the recovery");
         return RuleOutcome::Wait(Waiting::QuorumAtRisk { step, refusal });
     }
     let pod = cluster.observed.pods.get(&ordinal).filter(|pod| !pod.terminating);

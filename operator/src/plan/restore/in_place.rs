@@ -140,7 +140,8 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
 /// Pods that take longer than this to stop are reported as a fault.
 const POD_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-const FIX_SPEC_HINT: &str = ". If you fix the spec, the pod will be recreated";
+const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix the spec, \
+    and the operator will recreate the pod";
 
 fn with_abort_hint(mut plan: Plan) -> Plan {
     if let Some(Waiting::Restoring { trouble: Some(problem), fault: true }) = &mut plan.waiting {
@@ -216,16 +217,17 @@ fn deleted_pvc_blocker(desired: &Desired, observed: &Observed) -> Option<String>
     let member = deleted_claim::member_name_with_deleted_pvc(desired, observed)?;
     let mut deleted = observed.claims.values().filter(|it| it.terminating);
     let remedy = if !has_corrupt_alarm(observed) {
-        "The operator must replace that member before the restore can start"
+        "The operator replaces that member automatically, and the restore can start after that"
     } else if deleted.any(|it| it.kept == Some(DroppedMemberDataRetention::Claim)) {
-        "The operator lacks permission to retain the volume. Save that member's data with `etcdctl \
-         snapshot save`, then delete its pod"
+        "The operator lacks permission to set the PersistentVolume to Retain. To continue, keep a \
+         copy of that data with `etcdctl snapshot save`, and only then delete the pod"
     } else {
         // The alarm blocks the replacement, so the restore retains the volume instead.
         return None;
     };
     Some(format!(
-        "the PVC of {member} was deleted, and stopping its pod would delete its data. {remedy}"
+        "the restore must stop {member}, but that would destroy the member's data, because its \
+         PVC was deleted. {remedy}"
     ))
 }
 
@@ -234,7 +236,14 @@ fn has_corrupt_alarm(observed: &Observed) -> bool {
 }
 
 const STOP_WRITES_HINT: &str =
-    ". Stop all writes now, because anything written after that backup's snapshot will be lost";
+    ". Stop all writes now, because that backup may miss them and the restore will erase them";
+
+fn describe_pre_restore_backup(name: &str) -> String {
+    format!(
+        "the operator first saves the current data as EtcdBackup {name}, so that you can undo the \
+         restore"
+    )
+}
 
 pub(in crate::plan) fn pending_restore_wait_reason(
     desired: &Desired,
@@ -251,12 +260,11 @@ pub(in crate::plan) fn pending_restore_wait_reason(
     }
     let (why, fault) = match &view.first {
         PreRestoreBackup::Done => return None,
-        PreRestoreBackup::Make(name) => (
-            format!("EtcdBackup {name} of the current data must complete first{STOP_WRITES_HINT}"),
-            false,
-        ),
+        PreRestoreBackup::Make(name) => {
+            (format!("{}{STOP_WRITES_HINT}", describe_pre_restore_backup(name)), false)
+        }
         PreRestoreBackup::Awaited { name, message, failed } => {
-            let state = if *failed { "has failed" } else { "must complete first" };
+            let state = if *failed { "has failed" } else { "is not complete yet" };
             let reason = observed.restore_request.as_ref().and_then(|it| it.backup_reason);
             let reason =
                 reason.or(message.as_deref().map(legacy_messages::infer_backup_wait_reason));
@@ -268,14 +276,15 @@ pub(in crate::plan) fn pending_restore_wait_reason(
             // all members stopped.
             let advice = match matches!(reason, Some(MemberUnavailable | NoHealthyMember)) {
                 true => {
-                    ". To skip this backup, append /anyway to the value of the annotation \
-                     etcd.etcd.io/restore"
+                    ". To restore without that backup, append /anyway to the value of the \
+                     annotation etcd.etcd.io/restore"
                 }
                 false => "",
             };
-            let why = message.as_ref().map(|message| format!(" ({message}){advice}"));
+            let why = message.as_ref().map(|message| format!(": {message}{advice}"));
             let why = why.unwrap_or_else(|| STOP_WRITES_HINT.to_owned());
-            (format!("EtcdBackup {name} of the current data {state}{why}"), *failed || cannot)
+            let backup = describe_pre_restore_backup(name);
+            (format!("{backup}. That backup {state}{why}"), *failed || cannot)
         }
     };
     Some(Waiting::RestorePending { why, fault })

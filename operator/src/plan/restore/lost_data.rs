@@ -42,9 +42,9 @@ pub(in crate::plan) fn wait_for_restore_retry_request(
     let request = timestamp_for_retry_request(observed, pod)
         .map(|time| restore_request_for_outage(&source.backup, observed, time));
     let command = request.iter().map(|it| it.kubectl_command(&desired.identity));
-    let advice = command.map(|command| format!(". To restore again: {command}"));
+    let advice = command.map(|command| format!(". To retry, run this command as is: {command}"));
     let problem = format!(
-        "{member} was restored, but lost its data before the restore finished. Any writes to the \
+        "{member} lost its data after the backup was written to its volume. Any writes to the \
          restored data are lost{}",
         advice.collect::<String>()
     );

@@ -215,8 +215,8 @@ fn report_stuck_termination(pod: &AgentPod, now: Timestamp) -> Option<Plan> {
     let late = now.duration_since(pod.gone_by?) >= POD_TERMINATION_TIMEOUT;
     let node = pod.node.as_ref().filter(|_| late)?;
     let trouble = format!(
-        "pod {} is stuck terminating on unreachable node {node}. Bring the node back. If the node is \
-         permanently shut down, delete the Node object instead",
+        "pod {} is stuck terminating on unreachable node {node}. Bring the node back, or \
+         delete the Node object if the node is permanently shut down",
         pod.name
     );
     Some(restore_in_progress_plan(None, Some(trouble), true))

@@ -62,11 +62,13 @@ pub(crate) fn rejection_message(
     let serves = runs && observed.membership.is_quorum_confirmed();
     let why = match request.outage {
         Some(outage) if serves || has_outage_ended(observed, outage) => {
-            "the request was valid only during an outage that has now ended".to_owned()
+            "That value was meant for an outage that has ended, and could now erase newer writes"
+                .to_owned()
         }
         // A recorded request has been checked, so one failed call must not reject it.
         _ if serves && recorded.is_none() && is_target_revision_unverifiable(observed) => {
-            "only external members responded, and checking the revision needs a managed member"
+            "The operator could not check that the requested revision exists, because none of the \
+             members that it runs answered. Bring one of them back before you retry"
                 .to_owned()
         }
         _ if serves => reject_if_target_in_future(desired, observed, now)
@@ -74,9 +76,9 @@ pub(crate) fn rejection_message(
         _ => return None,
     };
     Some(format!(
-        "restore request {value} is rejected and will not run: {why}. Remove the annotation \
-         {RESTORE_ANNOTATION}. To retry, wait until this message is gone, then set the annotation \
-         again"
+        "the value {value} of the annotation {RESTORE_ANNOTATION} is rejected, so this restore \
+         will not run. {why}. To clear this message, remove the restore annotation. Once the \
+         message is gone, you can request a new restore"
     ))
 }
 
@@ -110,7 +112,7 @@ fn reject_if_target_in_future(
 ) -> Option<String> {
     match observed.restore_target()? {
         RestoreTarget::Time(time) => (time > now).then(|| {
-            format!("target time {time} was in the future. Check the time zone in the request")
+            format!("The requested time {time} was in the future, so check its time zone")
         }),
         RestoreTarget::Revision(revision) => {
             let current = revision_upper_bound(observed).filter(|it| revision > *it)?;
@@ -119,16 +121,16 @@ fn reject_if_target_in_future(
                 || reason == Some(BackupWaitReason::RestoreSourceUnusable)
             {
                 return Some(format!(
-                    "the requested revision did not exist yet, as the cluster had reached at most \
-                     revision {current}"
+                    "Revision {revision} did not exist when you requested it (the cluster was at \
+                     revision {current} at most)"
                 ));
             }
             // After a quorum recovery, the store may have revisions that the cluster has not reached again.
             let obstacle = store_check_obstacle(desired, observed, now)?;
             Some(format!(
-                "the cluster had only reached revision {current}, so check the revision for a typo. \
-                 A revision that a quorum recovery discarded can be restored once this problem is \
-                 fixed: {obstacle}"
+                "Revision {revision} was ahead of the cluster (revision {current}), so it may be a \
+                 typo. If you meant a revision that a quorum recovery discarded, fix the following \
+                 before you retry: {obstacle}"
             ))
         }
     }
@@ -150,7 +152,9 @@ fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) 
         requested_at.is_some_and(|it| now.duration_since(it.0) > STORE_CHECK_START_TIMEOUT);
     let reason = observed.restore_request.as_ref()?.backup_reason;
     if reason.is_some_and(|it| it != BackupWaitReason::NotStarted || is_overdue) {
-        return Some("the EtcdBackup of the current data is failing or has not started".to_owned());
+        let why = "the EtcdBackup that the operator takes before a restore is failing or has not \
+            started";
+        return Some(why.to_owned());
     }
     fault.then_some(why)
 }
@@ -180,10 +184,12 @@ fn expiry_reason(recorded: &RestoreStatus, now: Timestamp) -> Option<String> {
         let why = recorded.message.as_deref().unwrap_or_default();
         let minutes = BLOCKED_REQUEST_TIMEOUT.as_mins();
         return Some(format!(
-            "the restore was blocked for {minutes} minutes. Its last message was \"{why}\""
+            "The request expired after waiting {minutes} minutes for this problem to be fixed: \
+             {why}"
         ));
     }
     exceeds(&recorded.requested_at, PENDING_REQUEST_TIMEOUT).then(|| {
-        format!("the restore did not start within {} hours", PENDING_REQUEST_TIMEOUT.as_hours())
+        let hours = PENDING_REQUEST_TIMEOUT.as_hours();
+        format!("The request expired, because the restore did not start within {hours} hours")
     })
 }
