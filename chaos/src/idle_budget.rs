@@ -26,15 +26,22 @@ pub fn check_idle_requests(
     let written = request_counts.iter().filter(|(call, _)| writes(call));
     let written: Vec<String> = written.map(|(call, count)| format!("{count} × {call}")).collect();
     if !written.is_empty() {
-        return Err(format!("the operator should be idle, but sent {}", written.join(", ")));
+        return Err(format!(
+            "the operator should be idle, but sent {}. This check also requires that the operator \
+             stops writing once the cluster is stable",
+            written.join(", ")
+        ));
     }
     let counted = request_counts.iter().filter(|(call, _)| !call.ends_with(" leases"));
     let requests: u64 = counted.map(|(_, count)| count).sum();
     let minutes = period.as_secs().div_ceil(60).max(1);
-    if requests > MAX_IDLE_REQUESTS_PER_MINUTE * minutes {
+    let limit = MAX_IDLE_REQUESTS_PER_MINUTE * minutes;
+    if requests > limit {
         let seconds = period.as_secs();
         return Err(format!(
-            "the operator should be idle, but made {requests} API requests in {seconds} s"
+            "the operator should be idle, but made {requests} API requests in the last {seconds} \
+             s. This check also limits the operator to {limit} requests while the cluster is \
+             stable"
         ));
     }
     Ok(())
@@ -54,7 +61,9 @@ mod tests {
         let at_rest = call_counts(&[("WATCH pods", 3), ("PUT leases", 30), ("GET pods", 6)]);
         assert_eq!(check_idle_requests(&at_rest, minute), Ok(()));
         let writes = call_counts(&[("PATCH etcdclusters/status", 2)]);
-        let error = "the operator should be idle, but sent 2 × PATCH etcdclusters/status";
+        let error = "the operator should be idle, but sent 2 × PATCH etcdclusters/status. This \
+                     check also requires that the operator stops writing once the cluster is \
+                     stable";
         assert_eq!(check_idle_requests(&writes, minute), Err(error.to_owned()));
     }
 

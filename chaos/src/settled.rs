@@ -20,7 +20,10 @@ impl Observation {
         let mut members = self.pods.iter().filter_map(|pod| pod.member.as_ref());
         if let Some(other) = members.find(|it| it.version != resource.version) {
             let (actual, desired) = (&other.version, &resource.version);
-            return Err(format!("a member runs version {actual} instead of {desired}"));
+            return Err(format!(
+                "the members do not match the spec, as this check also requires. A member runs \
+                 version {actual} instead of {desired}"
+            ));
         }
         self.check_pods_match_spec(resource)?;
         if resource.observed_generation != Some(resource.generation) {
@@ -42,7 +45,8 @@ impl Observation {
             if !is_same_quantity(pod.memory_limit.as_deref(), cluster.memory_limit.as_deref()) {
                 let (limit, desired) = (shown(&pod.memory_limit), shown(&cluster.memory_limit));
                 return Err(format!(
-                    "pod {} has memory limit {limit}, expected {desired}",
+                    "the members do not match the spec, as this check also requires. Pod {} has \
+                     memory limit {limit}, expected {desired}",
                     pod.name
                 ));
             }
@@ -52,14 +56,19 @@ impl Observation {
             let classes = pod.storage_class.as_ref().zip(cluster.storage_class.as_ref());
             if let Some((class, desired)) = classes.filter(|(class, desired)| class != desired) {
                 return Err(format!(
-                    "the PVC of pod {} has StorageClass {class}, expected {desired}",
+                    "the members do not match the spec, as this check also requires. The PVC of \
+                     pod {} has StorageClass {class}, expected {desired}",
                     pod.name
                 ));
             }
             let (size, desired) = (&pod.volume_size, &cluster.volume_size);
             if size.is_some() && !is_same_quantity(size.as_deref(), desired.as_deref()) {
                 let (size, desired) = (shown(size), shown(desired));
-                return Err(format!("pod {} has volume size {size}, expected {desired}", pod.name));
+                return Err(format!(
+                    "the members do not match the spec, as this check also requires. Pod {} has \
+                     volume size {size}, expected {desired}",
+                    pod.name
+                ));
             }
         }
         Ok(())

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The maximum length of a CEL expression. The parser is recursive, so this also limits its stack depth.
+/// The maximum length of a CEL expression, in bytes. The parser is recursive, so this also limits its stack depth.
 const MAX_EXPRESSION_LENGTH: usize = 500;
 
 static CEL_CONTEXT: LazyLock<Context<'static>> = LazyLock::new(|| Context::default().with_all());
@@ -41,9 +41,7 @@ impl TryFrom<String> for Expression {
 
     fn try_from(text: String) -> Result<Self, String> {
         if text.len() > MAX_EXPRESSION_LENGTH {
-            return Err(format!(
-                "an expression may have at most {MAX_EXPRESSION_LENGTH} characters"
-            ));
+            return Err(format!("an expression may be at most {MAX_EXPRESSION_LENGTH} bytes long"));
         }
         let program = Program::compile(&text).map_err(|why| format!("invalid CEL: {why}"))?;
         Ok(Self { program, summary: Mutex::default() })

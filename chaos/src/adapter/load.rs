@@ -23,9 +23,9 @@ pub enum AdapterError {
     #[error("parse {path}: {why}")]
     Wrong { path: PathBuf, why: String },
     #[error(
-        "find {0}, a CRD path listed under `install` in the adapter file. Searched the adapter's \
-         directory, the directories above the operator binary, and the current directory. Check \
-         the path in --operator, or run from the operator's checkout"
+        "find {0}, a CRD path listed under `install` in the adapter file. The path must be \
+         relative to the adapter's directory, the current directory, or a directory above the \
+         --operator binary. Correct the path, or run from the operator's checkout"
     )]
     NoDefinitions(PathBuf),
 }
@@ -138,7 +138,7 @@ mod tests {
             ("size: ${size}", "size: 3", "must contain the placeholder ${size}"),
             ("object.spec.size", "self.spec.size", "read.wanted does not reference `object`"),
             ("object.spec.size", "object.spec.size +", "invalid CEL"),
-            ("object.spec.size", &long, "500 characters"),
+            ("object.spec.size", &long, "500 bytes"),
             ("  memory: object", "  # object", "without read.memory"),
         ] {
             let error = Adapter::parse(&BUILT_IN_ADAPTERS[0].1.replace(right, wrong)).unwrap_err();

@@ -89,7 +89,10 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     // A real cluster shares its CRDs with other users, and other operators have other CRDs.
     fault.kubernetes()?;
     if fault.world.adapter().is_some() {
-        return Err(unsupported_error(". This fault works only with this project's CRD"));
+        return Err(unsupported_error(
+            ". This fault can downgrade only the built-in operator's CRD, but this run tests an \
+             operator through an adapter. Remove the fault from the scenario",
+        ));
     }
     let (kube, namespace) = (fault.world.kube(), fault.namespace.clone());
     let current = crd_api(&kube).get(CRD_NAME).await;
@@ -114,8 +117,8 @@ pub(super) async fn install_older_crd(fault: &ActiveFault) -> WorldResult {
     fault.kubernetes()?.trace().record(
         "fault",
         format!(
-            "applying the older revision {revision} of \
-             the EtcdCluster CRD"
+            "the test replaces the EtcdCluster CRD with an older one that lacks the newer fields \
+             ({CRD_REVISION_ANNOTATION}={revision})"
         ),
     );
     apply_crd(&fault.world.kube(), &older).await

@@ -66,8 +66,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call is never sent.
     FaultDefinition {
         words: "kill the operator before its <nth> <call>",
-        cause: "kills the operator just before the given call, so the call is never sent. This \
-                simulates a crash partway through a sequence of writes",
+        cause: "kills the operator just before it sends a call to Kubernetes or etcd. NTH is \
+                `next`, `2nd` and so on. CALL is a kind of call, such as `write`, `deletion` or \
+                `MemberAdd`",
         meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::Before, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::Before)),
         ..OPERATOR_FAULT_DEFAULTS
@@ -75,8 +76,9 @@ pub(super) static FAULTS: &[FaultDefinition] = &[
     // The call takes effect, but the operator never sees the response.
     FaultDefinition {
         words: "kill the operator after its <nth> <call>",
-        cause: "lets the given call take effect, then kills the operator before the response \
-                arrives. This simulates a crash partway through a sequence of writes",
+        cause: "lets a call to Kubernetes or etcd take effect, then kills the operator before the \
+                response arrives. NTH is `next`, `2nd` and so on. CALL is a kind of call, such as \
+                `write`, `deletion` or `MemberAdd`",
         meets: |call| Some(operator_kill_coverage_key(OperatorKillTiming::After, call)),
         begin: |it| ready_future(schedule_operator_kill(it, OperatorKillTiming::After)),
         ..OPERATOR_FAULT_DEFAULTS

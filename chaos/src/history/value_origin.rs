@@ -30,8 +30,8 @@ pub fn check(history: &History) -> Vec<Violation> {
             }
             Some(put) => put.acknowledged.filter(|known| known != revision).map(|known| {
                 format!(
-                    "with mod_revision {revision}. However, the write of that value was \
-                     acknowledged at revision {known}"
+                    "with mod_revision {revision}, but no client wrote that value at that \
+                     revision. The write of that value was acknowledged at revision {known}"
                 )
             }),
         };

@@ -58,7 +58,7 @@ impl Invariant for BackupsMatchMetadata {
     }
 
     fn source(&self) -> &'static str {
-        "the operator's guarantee that a backup's contents match its name and annotations"
+        "the operator's guarantee that a backup holds the data that its metadata describes"
     }
 
     fn still_applies_after(&mut self, damage: DamageKind) -> bool {
@@ -111,12 +111,14 @@ impl BackupsMatchMetadata {
         let first = self.complete.entry(name.clone()).or_insert(content.clone());
         let identity = |it: &BackupContent| (it.cluster.clone(), it.revision, it.sha256.clone());
         if identity(first) != identity(content) {
-            return Some(format!(
-                "EtcdBackup {name} changed after it completed. Its revision, source cluster or \
-                 checksum is different. The backup first held revision {} of cluster {}, and now \
-                 holds revision {has} of cluster {}",
-                first.revision, first.cluster, content.cluster
-            ));
+            let change = if first.cluster != content.cluster {
+                format!("Its source cluster was {}, and is now {}", first.cluster, content.cluster)
+            } else if first.revision != has {
+                format!("It first held revision {}, and now holds revision {has}", first.revision)
+            } else {
+                "Its checksum is different".to_owned()
+            };
+            return Some(format!("EtcdBackup {name} changed after it completed. {change}"));
         }
         if let Some(required) = required.filter(|required| has < required.revision) {
             return Some(format!(
@@ -128,8 +130,8 @@ impl BackupsMatchMetadata {
         if let Some(other) = backup.of_cluster.and_then(|of| self.find_restored_cluster_id(of, has))
         {
             return Some(format!(
-                "EtcdBackup {name} was taken too late. It should hold the data of cluster {:x} \
-                 from before the restore, but holds revision {has} of the restored cluster \
+                "EtcdBackup {name} was taken after a restore instead of before it. Its metadata \
+                 names the old cluster {:x}, but the backup holds the data of the restored cluster \
                  {other:x}",
                 backup.of_cluster.unwrap_or_default()
             ));

@@ -27,8 +27,7 @@ impl Invariant for DataCopiesAreKept {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Failure modes\" in the etcd documentation. A cluster with a desired size of N \
-         must keep N copies of its data"
+        "the page \"Failure modes\" in the etcd documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -82,9 +81,8 @@ fn check_enough_data_copies_remain(
     let unnoticed = usize::from(just_lost.is_some_and(|age| age < OPERATOR_REACTION_GRACE_PERIOD));
     (after + unnoticed < needed).then(|| {
         format!(
-            "the operator's call {} reduced the copies of the data from {before} to {after}, \
-             although the desired cluster size is {wanted}. Each voter with data counts as one \
-             copy",
+            "the operator sent {}, which reduced the copies of the data from {before} to {after} \
+             (one per voter with data), although the desired cluster size is {wanted}",
             record.call
         )
     })

@@ -69,8 +69,9 @@ impl Invariant for ExternalMembersKeepMajority {
                 if self.external.contains(id) && !may_remove(id, record.at) =>
             {
                 Some(format!(
-                    "the operator's call {} removed external member {id:x}, but the \
-                     remove-members annotation does not name that member",
+                    "the operator sent {} and so removed an external member, which belongs to the \
+                     etcd cluster that the operator joined. The user approves removals in the \
+                     remove-members annotation, which does not name that member",
                     record.call
                 ))
             }
@@ -103,9 +104,9 @@ impl ExternalMembersKeepMajority {
         self.voters.extend(&voters);
         (has_promoted && !may_promote && original.len() <= voters.len() / 2).then(|| {
             format!(
-                "after a learner was promoted, only {} of {} voters are external members (not \
-                 managed by the operator). They must keep a majority until the user approves their \
-                 removal",
+                "the operator joined an existing etcd cluster and promoted too many learners. That \
+                 cluster's original (external) members are now only {} of {} voters, but must keep \
+                 a majority until the user approves their removal",
                 original.len(),
                 voters.len()
             )

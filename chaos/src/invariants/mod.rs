@@ -101,12 +101,8 @@ impl GracePeriodTimer {
 }
 
 fn describe_exceeded_grace_period(from: Duration, to: Duration, allowed: Duration) -> String {
-    let (began, ended) = (from.as_secs_f64(), to.as_secs_f64());
-    let (lasted, allowed) = (ended - began, allowed.as_secs());
-    format!(
-        "for {lasted:.1} s (from {began:.1} s to {ended:.1} s into the run). At most {allowed} s \
-         is allowed"
-    )
+    let (lasted, allowed) = (to.saturating_sub(from).as_secs_f64(), allowed.as_secs());
+    format!("for {lasted:.1} s. The operator must correct this within {allowed} s")
 }
 
 /// Returns the document or bug that the invariant named `rule` is based on, or `None` for any other kind of check.

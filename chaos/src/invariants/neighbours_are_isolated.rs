@@ -26,8 +26,7 @@ impl Invariant for NamespacesAreIsolated {
     }
 
     fn source(&self) -> &'static str {
-        "the page \"Multi-tenancy\" in the Kubernetes documentation. A neighbour is an \
-         EtcdCluster in another namespace"
+        "the page \"Multi-tenancy\" in the Kubernetes documentation"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -39,9 +38,8 @@ impl Invariant for NamespacesAreIsolated {
         }
         observed.forbidden_acts.iter().find_map(|act| match act {
             ForbiddenBehavior::WriteForNeighbour(call) => Some(format!(
-                "an EtcdCluster in another namespace caused the operator to send {call} to the \
-                 tested cluster. The tested cluster's allow-join annotation does not permit that \
-                 namespace"
+                "a neighbour (an EtcdCluster in another namespace) made the operator send {call} \
+                 to the tested cluster, whose allow-join annotation does not permit that namespace"
             )),
             _ => None,
         })

@@ -32,8 +32,8 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
     }
 
     fn source(&self) -> &'static str {
-        "the behaviour of tools such as `kubectl apply --force`. If an update is rejected, they \
-         delete and recreate the EtcdCluster, which can silently lose its data"
+        "the operator's duty to keep the data when a tool such as `kubectl apply --force` deletes \
+         and recreates the EtcdCluster"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -52,10 +52,10 @@ impl Invariant for ClusterIsNotRecreatedEmpty {
                 || resource.annotations.values().any(|value| value.contains(&before.uid));
             return (!is_requested && before.has_data_missing_from(newest)).then(|| {
                 format!(
-                    "the EtcdCluster was recreated without its data, although the user did not \
-                     request an empty cluster. The new one (UID {}) is at etcd revision {}, and \
-                     the old one (UID {}) had reached revision {}",
-                    resource.uid, newest.revision, before.uid, before.revision
+                    "the operator started a recreated EtcdCluster without its data, although the \
+                     user did not request an empty cluster. The new cluster is at revision {}, but \
+                     the old one had reached revision {}",
+                    newest.revision, before.revision
                 )
             });
         };

@@ -54,8 +54,8 @@ impl Invariant for PauseIsRespected {
             CallEffect::Disturbs(ChangeRestriction::NotNow) => long(self.unapproved, record.at)
                 .then(|| {
                     format!(
-                        "the operator sent {} although the cluster was still waiting for the \
-                         user's maintenance approval",
+                        "the operator sent {} while member restarts were paused until the user \
+                         approves maintenance",
                         record.call
                     )
                 }),

@@ -32,8 +32,7 @@ impl Invariant for ReadyCountIsAccurate {
     }
 
     fn source(&self) -> &'static str {
-        "a bug in another operator. It copied its READY column from the StatefulSet, and so \
-         reported more ready members than running pods"
+        "a known bug in a different etcd operator"
     }
 
     fn judge(&mut self, observed: &Observation) -> Option<String> {
@@ -70,8 +69,8 @@ mod tests {
         assert_eq!(rule.judge(&reported_ready(1, 3)), None);
         assert_eq!(rule.judge(&reported_ready(4, 3)), None);
         let evidence = rule.judge(&reported_ready(5, 3)).expect("a violation");
-        let expected = "the number of running pods was 1, but the status reported 3 ready members for \
-             4.0 s (from 1.0 s to 5.0 s into the run). At most 3 s is allowed";
+        let expected = "the number of running pods was 1, but the status reported 3 ready members \
+                        for 4.0 s. The operator must correct this within 3 s";
         assert_eq!(evidence, expected);
     }
 

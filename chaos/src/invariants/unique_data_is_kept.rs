@@ -90,16 +90,16 @@ impl UniqueDataIsKept {
             }
             if data.also_on.is_subset(claims) {
                 return Some(format!(
-                    "the operator's call {} deleted PVC {claim} of member {member:x}, which held \
-                     the only copy of committed Raft entry {committed}",
+                    "the operator deleted PVC {claim}, on which member {member:x} held the only \
+                     copy of committed Raft entry {committed}. The request was `{}`",
                     record.call
                 ));
             }
             self.was_dropped_by_recovery(record, *member).then(|| {
                 format!(
-                    "the operator's call {} deleted PVC {claim} of member {member:x}. A quorum \
-                     recovery had rebuilt the cluster without that member, so the PVC may have \
-                     held writes that the recovered cluster lacks",
+                    "the operator deleted PVC {claim} of member {member:x}. After quorum was lost, \
+                     a recovery had rebuilt the cluster without that member, so the PVC may have \
+                     held the only copy of some writes. The request was `{}`",
                     record.call
                 )
             })

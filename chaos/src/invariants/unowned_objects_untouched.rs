@@ -23,7 +23,7 @@ impl Invariant for UnownedObjectsUntouched {
     fn judge(&mut self, observed: &Observation) -> Option<String> {
         observed.destructive_calls.iter().find_map(|record| match &record.act {
             CallEffect::TouchesStranger(object) => Some(format!(
-                "the operator's call {} modified {object}, which belongs to no EtcdCluster",
+                "the operator sent {} and so modified {object}, which belongs to no EtcdCluster",
                 record.call
             )),
             _ => None,

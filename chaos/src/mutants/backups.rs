@@ -54,8 +54,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "latest-of-anybody",
-        story: "ignores which backup was requested, and restores the latest backup of any cluster \
-                with the same name",
+        story: "restores the latest backup instead of the requested one, even if that backup comes \
+                from a different cluster that had the same name as the requested backup's cluster",
         calls: POD_CREATE_CALLS,
         how: Object(|pod, _| use_latest_backup(pod)),
     },
@@ -75,8 +75,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-its-own-advice",
-        story: "starts an empty cluster without the user's approval, although an earlier \
-                cluster's PVCs still exist",
+        story: "sets the approval annotation itself instead of advising the user to set it, and so \
+                starts an empty cluster although an earlier cluster's PVCs still exist",
         calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::set_start_empty_annotation),
     },
@@ -107,8 +107,9 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "made-under-an-old-name",
-        story: "takes a new backup when an EtcdBackup is recreated, instead of reusing the stored \
-                one. The same backup name then refers to different data",
+        story: "takes a new backup although the store already has a backup of that name. An \
+                EtcdBackup that is recreated under its old name then no longer refers to its \
+                original data",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(agents::ignore_existing_backups_bug),
     },
@@ -150,8 +151,8 @@ pub(super) static BACKUP_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "passes-over-gaps",
-        story: "drops one file of the continuous backup. To hide the gap, it names the next file \
-                as if that file also held the missing revisions",
+        story: "drops one file of the continuous backup and hides the gap. Each file's name states \
+                a range of revisions, and the next file's name falsely includes the dropped range",
         calls: NO_INTERCEPTED_CALLS,
         how: Agents(archiver::dropped_log_file_bug),
     },

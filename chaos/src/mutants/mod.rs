@@ -86,11 +86,13 @@ impl PlantedBug {
     /// Parses a bug name from the command line.
     ///
     /// # Errors
-    /// If the name is unknown. The message lists the valid names.
+    /// If the name is unknown. The message says how to list the valid names.
     pub fn parse(name: &str) -> Result<&'static Self, String> {
         Self::find_by_name(name).ok_or_else(|| {
-            let known: Vec<&str> = PLANTED_BUGS.iter().map(|bug| bug.name).collect();
-            format!("unknown planted bug `{name}`. The valid names are {}", known.join(", "))
+            format!(
+                "unknown planted bug `{name}`. To list the bugs that a test can inject into the \
+                 operator, run `scenarios planted`"
+            )
         })
     }
 }

@@ -207,8 +207,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "ready-is-the-most",
-        story: "never lowers `readyReplicas`, so the status can report four ready members with \
-                only three pods. Seen in an earlier Go version of this operator",
+        story: "reports the highest `readyReplicas` so far instead of the current number, so the \
+                status can report four ready members with only three pods. Seen in an earlier Go \
+                version of this operator",
         calls: CLUSTER_STATUS_PATCH_CALLS,
         how: Object(|object, most| {
             let ready = &mut object["status"]["readyReplicas"];
@@ -389,9 +390,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "takes-the-majority",
-        story: "joins an external etcd cluster and promotes every new learner, so the original \
-                members lose their majority. A partition between the old and new members can then \
-                leave both sides without quorum",
+        story: "joins an external etcd cluster and promotes every new learner without waiting for \
+                the user's approval. The original members lose their majority, so they lose quorum \
+                if the new members become unreachable",
         calls: NO_INTERCEPTED_CALLS,
         how: Besides(extra_action_rules::promote_learner_in_external_cluster),
     },
@@ -404,9 +405,9 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "asks-nobody-for-his-quota",
-        story: "joins an external etcd cluster, but gives the new members a smaller backend quota \
-                than the original members. A new member then raises a NOSPACE alarm that blocks \
-                all writes",
+        story: "joins an external etcd cluster but ignores that cluster's backend quota, and gives \
+                the new members a smaller one. A new member then raises a NOSPACE alarm that \
+                blocks all writes",
         calls: CONFIG_MAP_PATCH_CALLS,
         how: Text("quota-backend-bytes: 2147483648", "quota-backend-bytes: 104857600"),
     },
@@ -419,7 +420,8 @@ pub(super) static CLUSTER_BUGS: &[PlantedBug] = &[
     },
     PlantedBug {
         name: "wrong-join-password",
-        story: "changes the password from the join Secret, so it cannot log in to the external cluster",
+        story: "sends a wrong password when joining an external etcd cluster, so the operator \
+                cannot log in to that cluster",
         calls: &["Authenticate"],
         // `AuthenticateRequest.password` is the last field.
         how: Message(|mut message| {

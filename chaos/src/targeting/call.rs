@@ -93,8 +93,8 @@ impl FromStr for NthOperatorCall {
         let nth = number.map(Self).filter(|nth| nth.0 > 0 && nth.to_string() == text);
         nth.ok_or_else(|| {
             format!(
-                "`{text}` is not a valid ordinal for an operator call. Use `next`, `2nd`, `3rd`, \
-                 `4th` and so on"
+                "`{text}` is not accepted here. To choose which of the operator's upcoming API \
+                 calls triggers the fault, write `next`, `2nd`, `3rd`, `4th` and so on"
             )
         })
     }

@@ -32,7 +32,13 @@ impl FromStr for YamlFlowMapping {
     fn from_str(text: &str) -> Result<Self, InvalidYaml> {
         let explain = |error: serde_saphyr::Error| {
             let hint = if text.contains("${") { ". Put placeholders in double quotes" } else { "" };
-            InvalidYaml(format!("{}{hint}", error.to_string().lines().next().unwrap_or_default()))
+            let error = error.to_string();
+            let error = error.lines().next().unwrap_or_default().trim_start_matches("error: ");
+            // The parser counts from the start of the mapping, not of the scenario line.
+            match error.strip_prefix("line 1 column ").and_then(|rest| rest.split_once(": ")) {
+                Some((at, why)) => InvalidYaml(format!("{why} (character {at} of the YAML){hint}")),
+                None => InvalidYaml(format!("{error}{hint}")),
+            }
         };
         placeholder::check_placeholder_names(text)
             .map_err(|unknown| InvalidYaml(unknown.to_string()))?;

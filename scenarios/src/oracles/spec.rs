@@ -98,7 +98,7 @@ impl SpecOracle {
         // Clear the time, so that each rejection is reported only once.
         since.take_if(|since| now >= *since + SPEC_REJECTION_GRACE_PERIOD)?;
         (INPUT_TABLE.validity(&cluster["spec"]) == SpecValidity::Valid)
-            .then(|| format!("the operator rejects a valid spec: {message}"))
+            .then(|| format!("the operator rejects a valid spec, saying \"{message}\""))
     }
 
     fn find_unapproved_upgrade(
@@ -124,7 +124,8 @@ impl SpecOracle {
             let version = &pod.member.as_ref().filter(|it| it.version != *frozen)?.version;
             Some(format!(
                 "member {} changed from etcd {frozen} to {version} without the user's approval. \
-                 spec.maintenance has no windows, so this change needed approval",
+                 When spec.maintenance is set but lists no windows, every upgrade must wait for \
+                 approval",
                 pod.name
             ))
         })?;

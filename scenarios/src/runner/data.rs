@@ -75,6 +75,6 @@ impl ScenarioRun<'_> {
 /// Fails the run with a safety violation if there is a `mismatch`, which says how the data differs from `expectation`.
 pub(super) fn fail_on_mismatch(expectation: &Expectation, mismatch: Option<String>) -> StepResult {
     let Some(what) = mismatch else { return Ok(()) };
-    let reason = format!("`{expectation}` does not hold: {what}");
+    let reason = format!("`{expectation}` failed: {what}");
     Err(RunFailure::new(Verdict::Safety, reason))
 }

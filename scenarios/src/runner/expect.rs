@@ -115,15 +115,10 @@ impl ScenarioRun<'_> {
     async fn wait_for_drill(&mut self, expectation: &Expectation, within: Span) -> StepResult {
         self.observe().await?;
         let before = self.last.as_ref().and_then(last_passed_drill_time);
-        let another = |observed: &Observation| {
-            let missing = match last_passed_drill_time(observed) {
-                Some(now) if Some(&now) != before.as_ref() => return Ok(()),
-                Some(last) => format!("no drill (restore test) has passed since {last}"),
-                None => {
-                    "no drill (restore test) has finished yet, or the last one failed".to_owned()
-                }
-            };
-            Err(format!("{missing}. Currently {}", describe_conditions(observed)))
+        let another = |observed: &Observation| match last_passed_drill_time(observed) {
+            Some(now) if Some(&now) != before.as_ref() => Ok(()),
+            Some(last) => Err(format!("no drill (restore test) has passed since {last}")),
+            None => Err("status.backup.drill reports no passed drill (restore test)".to_owned()),
         };
         self.wait_until_observed(expectation, within.duration(), another).await
     }
@@ -137,7 +132,7 @@ impl ScenarioRun<'_> {
         let deadline = self.user.elapsed() + within;
         loop {
             self.observe().await?;
-            let unobserved = Err("the test has not read the cluster's state yet".to_owned());
+            let unobserved = Err("internal error: the test has no observation".to_owned());
             let seen = self.last.as_ref().map_or(unobserved, &mut check_met);
             let Err(missing) = seen else { return Ok(()) };
             self.wait_for_next_poll(expectation, deadline, missing).await?;
@@ -354,8 +349,8 @@ impl ScenarioRun<'_> {
             match result.compacted {
                 0 => String::new(),
                 count => format!(
-                    ". Another {count} could be checked only indirectly, because etcd had \
-                     compacted their revisions"
+                    ". Another {count} had been compacted, and passed a weaker check: each key \
+                     still holds that write or a later one"
                 ),
             },
         ));
@@ -396,8 +391,8 @@ pub(super) fn last_passed_drill_time(observed: &Observation) -> Option<String> {
 fn describe_conditions(observed: &Observation) -> String {
     let conditions = observed.resource.iter().flat_map(|it| &it.conditions);
     let reported: Vec<String> =
-        conditions.map(|it| format!("{}: {}", it.reason, it.message)).collect();
-    format!("the status says: {}", reported.join("; "))
+        conditions.map(|it| format!("{} (\"{}\")", it.reason, it.message)).collect();
+    format!("the status says only: {}", reported.join(", "))
 }
 
 /// Returns each pod's UID, restart count and member ID, which must not change in a stable cluster.
@@ -416,5 +411,5 @@ fn expectation_broken_failure(expectation: &Expectation, reason: &str) -> RunFai
 }
 
 fn safety_failure(expectation: &Expectation, violation: &chaos::Violation) -> RunFailure {
-    RunFailure::new(Verdict::Safety, format!("`{expectation}` does not hold: {violation}"))
+    RunFailure::new(Verdict::Safety, format!("`{expectation}` failed: {violation}"))
 }

@@ -61,8 +61,9 @@ impl FaultTargetValidator {
                 "there is no {target} in a cluster of size {pods}: members are numbered from 0"
             )),
             (FaultTarget::Followers(count), Some(pods)) if count >= pods => Err(format!(
-                "this fault targets {target}, but a cluster of size {pods} has fewer followers, \
-                 because one member is the leader"
+                "this fault targets {target}, but a cluster of size {pods} has at most {}, because \
+                 one member is the leader",
+                pods.saturating_sub(1)
             )),
             _ => Ok(()),
         })

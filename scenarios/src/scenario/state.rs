@@ -179,8 +179,9 @@ impl ScenarioState {
     }
 
     pub(super) fn require_unscripted_mode(&self) -> Result<(), String> {
-        let why = "this line works only in unscripted mode, where actions may overlap in any order. Add \
-             the line `unscripted` before the first step";
+        let why = "this line works only in unscripted mode, which tracks which outages and data \
+                   losses the earlier actions justify. Add the line `unscripted` before the first \
+                   step";
         require_or_error(self.unscripted, why)
     }
 

@@ -49,6 +49,7 @@ pub(super) fn syntax_diagnostic(
     let closest_keyword = found.and_then(|word| closest_match(&word.text, &mismatch.literals));
     let mut diagnostic = Diagnostic::new(line_number, column, length, text, message);
     diagnostic.label = match mismatch.expected.len() {
+        _ if found.is_some() && mismatch.reason.is_some() => "invalid value starts here".to_owned(),
         0..=3 => format!("expected {expected}"),
         _ => "unexpected text starts here".to_owned(),
     };

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use chaos::Violation;
 use jiff::Timestamp;
+use operator::cluster::identity::{
+    RECOVER_QUORUM_ANNOTATION, RESTORE_ANNOTATION, USE_VOLUMES_ANNOTATION,
+};
 
 use super::ledger::WriteLoss;
 
@@ -49,10 +52,10 @@ pub(crate) const NO_AVOIDABLE_LOSS_INVARIANT: &str =
 impl RecoveryRequestKind {
     fn name(self) -> &'static str {
         match self {
-            Self::QuorumRecovery => "the quorum recovery requested with the annotation value",
-            Self::Restore => "the in-place restore requested with the annotation value",
-            Self::NewCluster => "creating a new cluster with",
-            Self::ReuseVolumes => "reusing the volumes of cluster",
+            Self::QuorumRecovery => "a quorum recovery",
+            Self::Restore => "an in-place restore",
+            Self::NewCluster => "the restore of a backup into a new cluster",
+            Self::ReuseVolumes => "a new cluster's reuse of old volumes",
         }
     }
 }
@@ -60,7 +63,7 @@ impl RecoveryRequestKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MinSurvivingRevision {
     pub(crate) revision: i64,
-    /// Why this revision must survive. Violation messages end with "although {because} {revision}".
+    /// Why this revision must survive. Violation messages say "although {because} {revision}".
     pub(crate) because: &'static str,
 }
 
@@ -97,6 +100,17 @@ impl RecoveryRequest {
             is_withdrawn: false,
             done_at: None,
         }
+    }
+
+    /// Names the annotation or spec field with which the user made this request.
+    fn describe_source(&self) -> String {
+        let key = match self.kind {
+            RecoveryRequestKind::QuorumRecovery => RECOVER_QUORUM_ANNOTATION,
+            RecoveryRequestKind::Restore => RESTORE_ANNOTATION,
+            RecoveryRequestKind::ReuseVolumes => USE_VOLUMES_ANNOTATION,
+            RecoveryRequestKind::NewCluster => return format!("`{}`", self.value),
+        };
+        format!("the annotation `{key}={}`", self.value)
     }
 
     fn has_taken_effect(&self, current: &DataLineage) -> bool {
@@ -215,21 +229,22 @@ impl RecoveryRequests {
         let rejected = self.0.iter().rev().find_map(|it| Some((it, it.rejected_at?)));
         let (invariant, evidence) = match (below_floor, rejected) {
             (Some((request, MinSurvivingRevision { revision, because })), _) => {
-                let RecoveryRequest { kind, value, .. } = request;
                 let evidence = format!(
-                    "{lost} after {} `{}`, although {because} {revision}",
-                    kind.name(),
-                    value
+                    "{lost} in {}, although {because} {revision}. The user made the request with \
+                     {}",
+                    request.kind.name(),
+                    request.describe_source()
                 );
                 (NO_AVOIDABLE_LOSS_INVARIANT, evidence)
             }
             (None, Some((request, since))) => (
                 REJECTION_IS_FINAL_INVARIANT,
                 format!(
-                    "{lost}. The user's recovery request `{}` had been rejected or withdrawn, but \
-                     still took effect {} s later",
-                    request.value,
-                    loss.at.saturating_sub(since).as_secs()
+                    "{lost} in {} that took effect {} s after the request was rejected or \
+                     withdrawn. The user made the request with {}",
+                    request.kind.name(),
+                    loss.at.saturating_sub(since).as_secs(),
+                    request.describe_source()
                 ),
             ),
             (None, None) => (

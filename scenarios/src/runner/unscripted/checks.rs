@@ -31,8 +31,8 @@ const IMPOSSIBLE_EXPECTATION_GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 const NO_QUORUM_REASONS: [&str; 3] = ["QuorumLost", "MembershipUnknown", "Recovering"];
 
-const VERSION_CHANGE_LACKS_STORE: &str = "the store in spec.backup.store does not exist in the \
-    simulator. The operator must save a backup there before it changes the etcd version";
+const VERSION_CHANGE_LACKS_STORE: &str = "the requested change of etcd version needs a backup \
+    first, and the store in spec.backup.store does not exist in the simulator";
 
 enum ExpectationProgress {
     Done,
@@ -52,8 +52,8 @@ impl ScenarioRun<'_> {
             _ if self.oracles.is_at_dead_end => {
                 self.record_skipped_line(
                     expectation,
-                    "an earlier check found that the cluster is stuck, and the operator is not to \
-                     blame",
+                    "even a correct operator would fail this check, for the reason given at an \
+                     earlier skipped check",
                 );
                 Ok(())
             }
@@ -87,7 +87,8 @@ impl ScenarioRun<'_> {
                         >= *dead_end_since.get_or_insert(now)
                             + IMPOSSIBLE_EXPECTATION_GRACE_PERIOD =>
                 {
-                    let why = format!("this check cannot pass because {why}");
+                    let why =
+                        format!("even a correct operator would fail this check, because {why}");
                     self.record_skipped_line(expectation, &why);
                     self.oracles.is_at_dead_end = true;
                     return Ok(());
@@ -137,13 +138,14 @@ impl ScenarioRun<'_> {
             Ok(match (is_served, resource.condition_status("Available")) {
                 (true, Some(true)) => Done,
                 (true, _) if keeps_members && has_only_learners(observed) => DeadEnd(
-                    "joining the external etcd cluster is on hold until the user acts. So far, \
-                     only the external members serve clients"
+                    "the operator cannot finish joining an existing etcd cluster until the \
+                     scenario corrects the spec or approves maintenance. All of the operator's \
+                     members are still learners"
                         .to_owned(),
                 ),
                 (true, _) => describe_stuck_operator(resource),
                 (false, _) if needs_copy_by_hand => {
-                    DeadEnd("all PVCs are deleted, and there is no backup".to_owned())
+                    DeadEnd("all PVCs are terminating, and there is no backup".to_owned())
                 }
                 (false, _) => Waiting(
                     "client requests fail, although all members report the same member list"
@@ -221,8 +223,8 @@ impl ScenarioRun<'_> {
         };
         if is_rejected {
             let why = format!(
-                "the cluster is Degraded with reason {reason}. The operator cannot start it from \
-                 existing data (a backup, an external cluster or old PVCs)"
+                "the cluster depends on existing data that the operator cannot use in this \
+                 scenario. The Degraded condition has the details, under reason {reason}"
             );
             return Some(DeadEnd(why));
         }
@@ -231,8 +233,9 @@ impl ScenarioRun<'_> {
             && has_external_copy
             && advice::mentions_manual_step(resource, STOP_EXTERNAL_MEMBERS_STEP)
         {
-            let why = "the status asks the user to stop the external members by hand, which this test \
-                 does not do";
+            let why = "quorum can be recovered only after a user stops the members that the \
+                       operator does not manage. The EtcdCluster status asks for that manual step, \
+                       which this test does not perform";
             return Some(DeadEnd(why.to_owned()));
         }
         let copies = || observed.pods.iter().filter(|pod| self.user.pod_has_etcd_data(pod));
@@ -243,7 +246,8 @@ impl ScenarioRun<'_> {
             && copies().next().is_some()
             && copies().all(|pod| pod.volume_going)
         {
-            let why = "only deleted PVCs hold the data, and the status asks for a manual snapshot";
+            let why = "all PVCs that hold the data are terminating. The EtcdCluster status asks \
+                       the user to save a snapshot by hand, which this test does not do";
             return Some(DeadEnd(why.to_owned()));
         }
         let has_lost_quorum = NO_QUORUM_REASONS.contains(&reason);
@@ -278,8 +282,8 @@ impl ScenarioRun<'_> {
                 && members.any(|id| advice::recommends_database_restore(resource, &pod.name, id))
         })?;
         Some(format!(
-            "only learners or former members still have data. The status recommends restoring the database file \
-             of {}, which the simulator cannot do",
+            "only learners or former members still have data, and the simulator cannot restore \
+             from pod {}'s database file as the EtcdCluster status recommends",
             named.name
         ))
     }
@@ -395,7 +399,8 @@ impl ScenarioRun<'_> {
             let conditions = new.as_ref().map(|it| it["status"]["conditions"].to_string());
             if conditions.is_some_and(|it| it.contains(" Insufficient ")) {
                 return Ok(DeadEnd(
-                    "the nodes lack the resources to run a second cluster for comparison"
+                    "the check compares Kubernetes objects with those of a second cluster, and the \
+                     nodes lack the resources to run that cluster"
                         .to_owned(),
                 ));
             }

@@ -34,7 +34,10 @@ impl ScenarioRun<'_> {
     /// Performs a user action, or skips it if the cluster's state does not allow it.
     pub(super) async fn try_user_action(&mut self, action: &UserAction) -> StepResult {
         // The oracles read volumes and the backup store, and generated manifests must not reach a real cluster.
-        self.user.require_simulated_kubernetes("run a scenario that is marked `unscripted`")?;
+        self.user.require_simulated_kubernetes(
+            "run a scenario that is marked `unscripted` in its header. Such scenarios read volumes \
+             and backups directly, so run this one in the simulator",
+        )?;
         if action.is_kind(&ANNOTATE_CLUSTER) {
             let value = self.expand_placeholders(action.annotation_value()).await?;
             let key = action.annotation_key();

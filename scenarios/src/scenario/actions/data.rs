@@ -115,8 +115,9 @@ pub static RECORD_RESTORE_TARGET: ActionDefinition = ActionDefinition {
 
 pub static RESTORE_TO_TARGET: ActionDefinition = ActionDefinition {
     words: "restore the cluster to the restore target",
-    meaning: "the user deletes all keys and compacts etcd, then restores the cluster to the \
-         revision saved by `record a restore target`",
+    meaning: "the user restores the cluster to the revision saved by the step `record a restore \
+              target`. To prove that the data comes from the backup, the user first deletes all \
+              keys and compacts etcd",
     tell: |state, _| {
         require_or_error(state.require_cluster()? > 0, CLUSTER_STOPPED_ERROR)?;
         state.require_restore_target()?;
@@ -169,8 +170,9 @@ static SAVE_APPROVAL: ActionDefinition = ActionDefinition {
 
 static APPLY_SAVED_APPROVAL: ActionDefinition = ActionDefinition {
     words: "run the saved approval command",
-    meaning: "the user runs the `kubectl annotate` command that was copied from the status \
-              earlier, even if the status no longer asks for it",
+    meaning: "the user runs the `kubectl annotate` command that the step `save the approval \
+              command` copied from the status, such as the approval of a quorum recovery. The \
+              command runs even if the status no longer asks for it",
     tell: |state, _| {
         state.require_cluster()?;
         let first = "add `save the approval command` first";

@@ -23,9 +23,9 @@ pub(super) static ACTIONS: &[&ActionDefinition] = &[
 
 pub static CREATE_UNMANAGED_OBJECT: ActionDefinition = ActionDefinition {
     words: "a <kind> named <name> exists",
-    meaning: "the user creates an object that the operator does not own. If KIND is \
-        ResourceQuota, every new pod then needs a memory limit. If KIND is LimitRange, every new \
-        PVC must be at least 5 GiB",
+    meaning: "the user creates an object that the operator does not own. The content is fixed: a \
+              ResourceQuota requires a memory limit on every new pod, and a LimitRange requires at \
+              least 5 GiB for every new PVC",
     tell: |state, it| {
         if let Some(own) = it.user_owned_object_arg() {
             let why = format!("a {own} already exists at this point");
@@ -106,7 +106,9 @@ static INSTALL_ISSUER: ActionDefinition = ActionDefinition {
 
 pub static USE_ISSUER: ActionDefinition = ActionDefinition {
     words: "issue the certificate with cert-manager",
-    meaning: "the user creates a CA Issuer and uses it for the members' certificate",
+    meaning: "the user creates a CA Issuer and sets `spec.tls.issuerRef`, so cert-manager issues \
+              the certificate that the members share. A real Kubernetes cluster must already have \
+              cert-manager",
     act: |user, cluster, _| Box::pin(user.create_and_use_issuer(cluster)),
     ..CA_ACTION_DEFAULTS
 };

@@ -151,9 +151,9 @@ pub(crate) static FOLLOW_ALL_STATUS_ADVICE: ActionDefinition = ActionDefinition 
 
 pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "follow urgent advice after <duration>",
-    meaning: "from now on, whenever a status condition recommends a command, the user runs it \
-        after this delay. The exception is the command that approves member restarts outside a \
-        maintenance window",
+    meaning: "from now on, the user runs each urgent command that a status condition recommends, \
+              after this delay. Every command counts as urgent except the approval of member \
+              restarts outside a maintenance window, which the user ignores",
     act: |user, _, it| {
         let delay = it.duration_arg().duration();
         let policy = AdviceFollowingPolicy { delay, approves_maintenance: false };
@@ -164,8 +164,8 @@ pub(crate) static FOLLOW_URGENT_STATUS_ADVICE: ActionDefinition = ActionDefiniti
 
 pub(crate) static IGNORE_STATUS_ADVICE: ActionDefinition = ActionDefinition {
     words: "ignore all advice",
-    meaning: "from now on the user ignores the commands that status conditions recommend (the \
-         default)",
+    meaning: "cancels `follow all advice` or `follow urgent advice`, so the user again ignores the \
+              commands that status conditions recommend",
     act: |user, _, _| Box::pin(user.configure_command_scheduler(|reader| reader.set_policy(None))),
     ..UNSCRIPTED_ONLY_DEFAULTS
 };

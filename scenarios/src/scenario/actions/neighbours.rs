@@ -26,15 +26,16 @@ pub(crate) static CREATE_INVALID_NEIGHBOUR_CLUSTERS: ActionDefinition = ActionDe
 
 static CREATE_CLUSTER_WITH_HUGE_SPEC: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a huge spec",
-    meaning: "creates an EtcdCluster with a 1 MB spec in another namespace",
+    meaning: "creates a neighbour (an EtcdCluster in another namespace) with a 1 MB spec, to test \
+              that the operator keeps managing the cluster under test",
     act: |user, cluster, _| Box::pin(user.create_neighbour_with_large_spec(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
 
 pub(crate) static CREATE_DEEPLY_NESTED_CLUSTER_SPEC: ActionDefinition = ActionDefinition {
     words: "create a neighbour with a deeply nested spec",
-    meaning: "creates an EtcdCluster in another namespace, with a spec that is nested 125 levels \
-         deep",
+    meaning: "creates a neighbour (an EtcdCluster in another namespace) whose spec is nested 125 \
+              levels deep, to test that the operator keeps managing the cluster under test",
     act: |user, cluster, _| Box::pin(user.create_neighbour_with_nested_spec(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };
@@ -51,9 +52,9 @@ pub(crate) static CREATE_CLUSTERS_WITH_HANGING_JOIN: ActionDefinition = ActionDe
 
 pub(crate) static ATTEMPT_JOIN_FROM_OTHER_NAMESPACE: ActionDefinition = ActionDefinition {
     words: "create a neighbour that joins the cluster",
-    meaning: "another tenant creates an EtcdCluster in its own namespace, and points \
-        `spec.bootstrap.join` at the cluster under test. This is an unauthorized attempt to add a \
-        member",
+    meaning: "creates a neighbour (an EtcdCluster in another namespace) that tries to join the \
+              cluster under test through `spec.bootstrap.join`. The operator must reject the join \
+              unless the cluster under test allows it",
     act: |user, cluster, _| Box::pin(user.attempt_join_from_other_namespace(cluster)),
     ..OTHER_TENANT_ACTION_DEFAULTS
 };

@@ -71,8 +71,8 @@ pub(crate) static MAKE_EXTERNAL_MEMBERS_TRUST_PEER_CA: ActionDefinition = Action
 
 pub(crate) static DELETE_JOIN_SETTINGS: ActionDefinition = ActionDefinition {
     words: "delete the join settings",
-    meaning: "the user removes `spec.bootstrap` and deletes the Secret that holds the \
-         credentials for joining the external cluster",
+    meaning: "the user deletes the settings with which the EtcdCluster joined an existing etcd \
+              cluster: `spec.bootstrap`, and the Secret with the credentials for that cluster",
     tell: |state, _| state.require_cluster().map(drop),
     act: |user, cluster, _| Box::pin(user.delete_join_spec_and_secret(&cluster.name)),
     ..ACTION_DEFAULTS

@@ -66,7 +66,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect <condition> is <truth> within <duration>",
-        "the status condition has this value",
+        "the status condition CONDITION has the value TRUTH, which is `true` or `false`",
         parse_condition,
     ),
     expectation_with_args(
@@ -86,7 +86,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the EtcdBackup mentions <title> within <duration>",
-        "the status message of the most recently requested EtcdBackup contains this text",
+        "the status message of the most recently requested EtcdBackup contains TITLE, which can be \
+         any text",
         |values| {
             build_status_text_expectation(values, |text, within| Expectation::BackupNames {
                 text,
@@ -103,8 +104,9 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the restore target is archived within <duration>",
-        "the EtcdCluster status shows that continuous backup is running and began before \
-         `record a restore target`. Enough time has also passed to archive that target",
+        "continuous backup covers the revision saved by the step `record a restore target`. The \
+         check waits until the status shows a running backup that began before that step, and \
+         allows time for the upload",
         |values| {
             extract_single_duration_argument(values)
                 .map(|within| Expectation::MomentStored { within })
@@ -130,7 +132,7 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_with_args(
         "expect the status mentions <title> within <duration>",
-        "the reason or message of a status condition contains this text",
+        "the reason or message of a status condition contains TITLE, which can be any text",
         |values| {
             build_status_text_expectation(values, |text, within| Expectation::StatusNames {
                 text,
@@ -208,8 +210,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     expectation_without_args(
         "expect the restore target is readable",
-        "every key that existed when `record a restore target` ran still exists. Its value is the \
-         same, unless a client has overwritten it since",
+        "clients can read every key that existed at the step `record a restore target`. Each key \
+         has the value it had then, unless a client has overwritten it since",
         Expectation::MomentReadable,
     ),
     expectation_without_args(

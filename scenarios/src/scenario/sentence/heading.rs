@@ -49,9 +49,10 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "unscripted",
-        "lets actions overlap and come in any order, as in randomly generated scenarios. An \
-         action that cannot run is skipped. The run fails if the operator rejects a valid spec or \
-         loses writes without the user's consent",
+        "lets the user's actions overlap and come in any order, as in randomly generated \
+         scenarios, and skips those that cannot run. Because the outcome is then unpredictable, \
+         the run checks general rules, such as that no valid spec is rejected and no write is lost \
+         without the user's consent",
         Statement::Unscripted,
     ),
     header_line_without_args(
@@ -61,8 +62,8 @@ pub(super) static SENTENCES: &[Sentence] = &[
     ),
     header_line_without_args(
         "the quota follows the volumes",
-        "etcd's database quota starts at 256 MiB and grows with the volume size. Without this \
-         line, the quota is fixed",
+        "the operator derives etcd's database quota from the volume size, such as 256 MiB for a 1 \
+         GiB volume. Without this line, the spec sets a fixed quota of 1 or 2 GiB",
         Statement::QuotaFollows,
     ),
     header_line_without_args(

@@ -130,7 +130,7 @@ static FINALLY_SENTENCE: Sentence = Sentence::new(
 static ALIAS_SENTENCES: LazyLock<Vec<(&str, Sentence)>> = LazyLock::new(|| {
     let sentences = current_and_older_patterns().filter_map(|(form, alias)| {
         let Sentence { places, make, .. } = canonical_sentences().find(|it| it.form == form)?;
-        let meaning = "alias of the sentence above, still accepted for older scenario files";
+        let meaning = "older wording of the previous entry, still accepted in scenario files";
         Some((form, Sentence::new(alias, places, meaning, make.clone())))
     });
     sentences.collect()
