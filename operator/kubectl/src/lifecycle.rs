@@ -117,6 +117,12 @@ pub(crate) fn find_member<'a>(
     member: &str,
     members: &[&'a str],
 ) -> Result<&'a str, PluginError> {
+    if members.is_empty() {
+        return fail_with_message(format!(
+            "member {member} of EtcdCluster {cluster} was not found, nor was any other member. \
+             Check the cluster's status"
+        ));
+    }
     let full = format!("{cluster}-{member}");
     let found = members.iter().find(|it| **it == member || **it == full);
     found.copied().ok_or_else(|| {
@@ -194,6 +200,13 @@ mod tests {
             stored["metadata"]["annotations"] = patch["metadata"]["annotations"].clone();
         }
         Ok(Response::builder().status(code).body(reply.to_string().into_bytes().into()).unwrap())
+    }
+
+    #[test]
+    fn the_error_for_an_unknown_member_lists_the_members_if_there_are_any() {
+        let error = |members: &[&str]| find_member("demo", "7", members).unwrap_err().to_string();
+        assert!(error(&["demo-0", "demo-1"]).ends_with("Its members are demo-0, demo-1"));
+        assert!(error(&[]).contains("was not found, nor was any other member"));
     }
 
     #[tokio::test]

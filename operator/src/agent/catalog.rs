@@ -19,6 +19,7 @@ use super::{
     },
     store::is_access_denied,
 };
+use crate::error::error_chain_to_string;
 
 pub(super) const MAX_LISTED_BACKUPS: usize = 5;
 
@@ -197,7 +198,7 @@ pub(super) async fn read_manifest_if_valid(
 ) -> Result<Option<StoredBackup>, CatalogError> {
     match read_manifest(store, file).await {
         Err(why @ (CatalogError::Damaged(..) | CatalogError::Format { .. })) => {
-            warn!(error = %why, "skipping an unreadable backup");
+            warn!(error = %error_chain_to_string(&why), "skipping an unreadable backup");
             Ok(None)
         }
         read => read.map(Some),

@@ -18,7 +18,7 @@ use tokio::{
 };
 use tracing::warn;
 
-use crate::backend::BoxFuture;
+use crate::{backend::BoxFuture, error::error_chain_to_string};
 
 /// Maps a request path to a response status and body.
 pub type RequestHandler = Arc<dyn Fn(&str) -> (StatusCode, String) + Send + Sync>;
@@ -50,6 +50,7 @@ pub fn start_http_server(
                         drop(tokio::spawn(serve_http_connection(stream, Arc::clone(&handler))))
                     }
                     Err(error) => {
+                        let error = error_chain_to_string(&error);
                         warn!(%error, "failed to accept an HTTP connection");
                         sleep(Duration::from_secs(1)).await;
                     }

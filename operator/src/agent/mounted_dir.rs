@@ -14,6 +14,7 @@ use object_store::{ObjectStore, local::LocalFileSystem};
 use tracing::{info, warn};
 
 use super::{BackupJob, ClusterPath, STORE_MOUNT, log::LOG_DIR};
+use crate::error::error_chain_to_string;
 
 /// A partial upload that has not been modified for this long is considered abandoned.
 const ABANDONED_UPLOAD_AGE: Duration = Duration::from_secs(3600);
@@ -47,6 +48,7 @@ impl BackupJob {
             && let Err(error) =
                 self.delete_abandoned_uploads(Path::new(STORE_MOUNT), SystemTime::now())
         {
+            let error = error_chain_to_string(&error);
             warn!(%error, "failed to clean up partial uploads left by earlier backup pods");
         }
     }

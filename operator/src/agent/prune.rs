@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     api::Keep,
+    error::error_chain_to_string,
     restorable::{BackupAndVolumeRevisions, RestorableRevisions},
 };
 
@@ -49,6 +50,7 @@ pub(super) async fn prune_backups(
     let (expired, unfinished) = match find_prunable_files(store, job, retention).await {
         Ok(found) => found,
         Err(error) => {
+            let error = error_chain_to_string(&error);
             warn!(%error, "failed to list expired backups");
             return outcome;
         }
@@ -85,6 +87,7 @@ async fn try_delete(store: &Arc<dyn ObjectStore>, file: &Path) -> bool {
     match store.delete(file).await {
         Ok(()) | Err(object_store::Error::NotFound { .. }) => true,
         Err(error) => {
+            let error = error_chain_to_string(&error);
             warn!(%error, %file, "failed to delete an expired backup file; will retry with the next backup");
             false
         }

@@ -15,7 +15,7 @@ use tokio::{
 };
 use tracing::warn;
 
-use crate::tls::hex;
+use crate::{error::error_chain_to_string, tls::hex};
 
 /// How long a snapshot download may receive no bytes before it fails. Empty messages do not count as progress, because
 /// a member that cannot read its disk sends empty messages forever.
@@ -143,6 +143,7 @@ pub(super) async fn finish_or_abort_upload<T, E>(
 ) -> object_store::Result<Result<T, E>> {
     if write_result.is_err() {
         if let Err(error) = writer.abort().await {
+            let error = error_chain_to_string(&error);
             warn!(%error, "failed to abort an incomplete upload");
         }
         return Ok(write_result);

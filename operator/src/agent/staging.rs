@@ -9,7 +9,7 @@ use tracing::info;
 use super::{
     SNAPSHOT_FILE,
     fetch_error::{FetchError, RawSnapshotError},
-    log::{LOG_DIR, replay_log},
+    log::{LOG_DIR, StagedLogFile, replay_log},
     packing::{
         ChunkStream, DecryptionKeys, GZIP_MAGIC, ZIP_MAGIC, decrypt_stream, stream_raw_file,
         unpack_stream,
@@ -48,7 +48,7 @@ pub(super) async fn download_log_files(
     files: Vec<Path>,
     keys: &DecryptionKeys,
     staging: &Arc<dyn ObjectStore>,
-) -> Result<Vec<Path>, FetchError> {
+) -> Result<Vec<StagedLogFile>, FetchError> {
     if !files.is_empty() {
         info!(files = files.len(), "fetching the change log");
     }
@@ -68,7 +68,7 @@ pub(super) async fn download_log_files(
         };
         let copied: Result<(), FetchError> = copied.await;
         snapshot::finish_or_abort_upload(writer, copied).await.map_err(written)??;
-        Ok(to)
+        Ok(StagedLogFile { staged: to, source: from })
     };
     let downloads = stream::iter(files.into_iter().enumerate()).map(download);
     downloads.buffered(MAX_CONCURRENT_DOWNLOADS).try_collect().await
@@ -138,7 +138,7 @@ pub(super) async fn rewrite_snapshot(
     staging: &Arc<dyn ObjectStore>,
     options: RewriteOptions,
     backup_name: &str,
-    log: Option<(i64, &[Path])>,
+    log: Option<(i64, &[StagedLogFile])>,
 ) -> Result<(), FetchError> {
     let (from, to) = (Path::from(FETCHED_SNAPSHOT_FILE), Path::from(SNAPSHOT_FILE));
     let log = log.filter(|(_, files)| !files.is_empty());
@@ -153,7 +153,8 @@ pub(super) async fn rewrite_snapshot(
         changed.await.map_err(|failed| FetchError::Rewrite(backup_name.to_owned(), failed))?;
     let revision = written.revision;
     info!(start_revision = revision, "prepared the snapshot for the restore");
-    for file in [&from].into_iter().chain(files) {
+    let staged: Vec<&Path> = files.iter().map(|it| &it.staged).collect();
+    for file in [&from].into_iter().chain(staged) {
         staging.delete(file).await.map_err(|error| FetchError::Write(file.to_string(), error))?;
     }
     Ok(())

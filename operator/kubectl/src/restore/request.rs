@@ -42,7 +42,11 @@ enum RestoreRequestError {
     StaleVerdict,
     #[error("no restore was requested")]
     NotSubmitted(#[source] ClusterAccessError),
-    #[error("the operator rejected the restore: {0}\nThe request was withdrawn")]
+    #[error(
+        "the operator rejected the restore. The request was withdrawn: this command has already \
+         removed the annotation, so skip that step if the operator's message asks for it.\nThe \
+         operator's message: {0}"
+    )]
     Rejected(String),
     #[error("another client removed or replaced the restore request; check the cluster's status")]
     Superseded,

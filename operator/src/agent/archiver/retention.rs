@@ -14,11 +14,14 @@ use jiff::{SignedDuration, Timestamp};
 use object_store::{ObjectStore, ObjectStoreExt, path::Path};
 use tracing::{info, warn};
 
-use crate::agent::{
-    ArchiveChangeLogJob,
-    catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
-    log::{LogFileRange, RevisionHistoryId},
-    manifest::MANIFEST_SUFFIX,
+use crate::{
+    agent::{
+        ArchiveChangeLogJob,
+        catalog::{CatalogError, StoredBackup, list_cluster_files, read_manifest_if_valid},
+        log::{LogFileRange, RevisionHistoryId},
+        manifest::MANIFEST_SUFFIX,
+    },
+    error::error_chain_to_string,
 };
 
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
@@ -36,6 +39,7 @@ pub(super) async fn prune_change_log(
     let expired = match expired_log_files(store, job, current_history, now).await {
         Ok(expired) => expired,
         Err(error) => {
+            let error = error_chain_to_string(&error);
             warn!(%error, "failed to list expired change log files");
             return;
         }
@@ -45,6 +49,7 @@ pub(super) async fn prune_change_log(
         match store.delete(&file).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => deleted += 1,
             Err(error) => {
+                let error = error_chain_to_string(&error);
                 warn!(%error, %file, "failed to delete an expired change log file; will retry later");
                 failures += 1;
             }

@@ -29,7 +29,7 @@ pub(super) use chain::{LogChain, LogFileRangeAndPath, build_log_chain};
 pub(super) use fingerprint::RevisionFingerprint;
 pub(super) use line::LogEntry;
 pub(super) use read::{LogReadError, read_entries};
-pub(super) use replay::replay_log;
+pub(super) use replay::{StagedLogFile, replay_log};
 pub(super) use write::LogFileBuilder;
 
 pub(super) const LOG_DIR: &str = "log";

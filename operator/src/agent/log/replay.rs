@@ -24,17 +24,26 @@ pub(in super::super) enum ReplayError {
     Gap { file: String, found: i64, last: i64 },
 }
 
+/// A change log file that has been downloaded to the staging directory.
+#[derive(Clone, Debug)]
+pub(in super::super) struct StagedLogFile {
+    /// The path of the copy in the staging directory.
+    pub(in super::super) staged: Path,
+    /// The path of the original in the backup store. Errors name this path.
+    pub(in super::super) source: Path,
+}
+
 /// Reads the change log `files`, and streams their leases and their writes after revision `after`. Each write becomes
 /// an etcd database row. `files` must be in revision order.
 pub(in super::super) fn replay_log(
     store: &Arc<dyn ObjectStore>,
-    files: &[Path],
+    files: &[StagedLogFile],
     after: i64,
 ) -> BoxStream<'static, Result<ReplayEntry, Box<dyn Error + Send + Sync>>> {
     let (store, files) = (Arc::clone(store), files.to_vec());
     let steps = stream::iter(files).flat_map(move |file| {
-        let lines = read_entries(stream_raw_file(&store, &file)).map(ReplayInput::Line);
-        stream::iter([ReplayInput::File(file)]).chain(lines)
+        let lines = read_entries(stream_raw_file(&store, &file.staged)).map(ReplayInput::Line);
+        stream::iter([ReplayInput::File(file.source)]).chain(lines)
     });
     let mut cursor = ReplayCursor { file: Path::default(), last: after, writes: 0 };
     let rows = steps.map(move |step| cursor.process_input(step));
@@ -56,7 +65,6 @@ struct ReplayCursor {
 
 impl ReplayCursor {
     fn process_input(&mut self, step: ReplayInput) -> Result<Option<ReplayEntry>, ReplayError> {
-        let name = |file: &Path| file.filename().unwrap_or_default().to_owned();
         let line = match step {
             ReplayInput::File(file) => {
                 // A revision never spans files, so a repeat of `last` in the new file is a duplicate.
@@ -65,7 +73,7 @@ impl ReplayCursor {
             }
             ReplayInput::Line(line) => line,
         };
-        let write = match line.map_err(|why| ReplayError::Unreadable(name(&self.file), why))? {
+        let write = match line.map_err(|why| ReplayError::Unreadable(self.file.to_string(), why))? {
             LogEntry::Write(write) => write,
             LogEntry::Lease { id, granted } => {
                 return Ok(Some(ReplayEntry::Lease(Lease { id, granted, left: 0 })));
@@ -76,7 +84,7 @@ impl ReplayCursor {
         if found == self.last + 1 {
             (self.last, self.writes) = (found, 0);
         } else if found > self.last {
-            return Err(ReplayError::Gap { file: name(&self.file), found, last: self.last });
+            return Err(ReplayError::Gap { file: self.file.to_string(), found, last: self.last });
         } else if found < self.last || self.writes == 0 {
             return Ok(None);
         }
@@ -94,7 +102,7 @@ mod tests {
     use crate::database::{KeyValue, Revision, WriteEvent};
 
     /// Stores a log file with two writes for each revision from `first` to `last`.
-    async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> Path {
+    async fn store_log_file(store: &Arc<dyn ObjectStore>, first: i64, last: i64) -> StagedLogFile {
         let now = Timestamp::UNIX_EPOCH;
         let mut file = LogFileBuilder::new_after_revision(first - 1, now).expect("memory");
         for mod_revision in first..=last {
@@ -105,9 +113,9 @@ mod tests {
             file.append_revision(vec![write("a"), write("b")], now).expect("memory");
         }
         let (_, bytes) = file.finish(now, now).expect("memory");
-        let path = Path::from(format!("{first}-{last}"));
-        store.put(&path, bytes.into()).await.expect("room");
-        path
+        let staged = Path::from(format!("staged/{first}"));
+        store.put(&staged, bytes.into()).await.expect("room");
+        StagedLogFile { staged, source: Path::from(format!("log/{first}-{last}")) }
     }
 
     #[tokio::test]
@@ -128,6 +136,16 @@ mod tests {
         files.remove(1);
         let refused = replay_log(&folder, &files, 0).try_collect::<Vec<_>>().await;
         let message = refused.expect_err("6 is missing").to_string();
-        assert_eq!(message, "change log file 7-8 skips from revision 5 to 7");
+        assert_eq!(message, "change log file log/7-8 skips from revision 5 to 7");
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_file_is_named_by_its_path_in_the_backup_store() {
+        let folder: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let file = store_log_file(&folder, 1, 2).await;
+        folder.put(&file.staged, b"not zstd".to_vec().into()).await.expect("room");
+        let refused = replay_log(&folder, &[file], 0).try_collect::<Vec<_>>().await;
+        let message = refused.expect_err("the file is corrupt").to_string();
+        assert_eq!(message, "failed to read change log file log/1-2");
     }
 }
