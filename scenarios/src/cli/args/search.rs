@@ -52,10 +52,11 @@ pub struct FuzzArgs {
     /// The scenario generator. The default is `mixed`, or `scripted` with --planted.
     #[arg(long, value_enum)]
     pub generator: Option<GeneratorKind>,
-    /// Only inject faults whose name contains this text; may be repeated.
+    /// Only inject faults whose name in reports contains this text; may be repeated. If no name does, the text is
+    /// matched against the fault sentences in `scenarios language`.
     #[arg(long, value_name = "WORDS")]
     pub only: Vec<String>,
-    /// Exclude faults whose name contains this text; may be repeated.
+    /// Exclude the faults that --only would select with this text; may be repeated.
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
     /// Inject this deliberate bug into the operator, to test that it is detected; `scenarios planted` lists the names.

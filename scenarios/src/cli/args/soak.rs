@@ -47,10 +47,11 @@ pub struct SoakArgs {
     /// The time unit of --puts and --reads. For example, `--puts 5 --per 1m` means five writes per minute.
     #[arg(long, default_value = "1s", value_name = "DURATION")]
     pub per: Span,
-    /// Only inject faults whose name contains this text; may be repeated.
+    /// Only inject faults whose name in reports contains this text; may be repeated. If no name does, the text is
+    /// matched against the fault sentences in `scenarios language`.
     #[arg(long, value_name = "WORDS")]
     pub only: Vec<String>,
-    /// Exclude faults whose name contains this text; may be repeated.
+    /// Exclude the faults that --only would select with this text; may be repeated.
     #[arg(long, value_name = "WORDS")]
     pub without: Vec<String>,
     /// Run this version of etcd.

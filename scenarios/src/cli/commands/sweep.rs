@@ -66,12 +66,12 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
         more.retain(|_| is_operator_or_api_fault(&scheduled.fault));
         if !attempt.passed() || !more.is_empty() {
             failed += 1;
-            worst = worst.worse(attempt.verdict());
+            let churn_verdict = if more.is_empty() { Verdict::Pass } else { Verdict::Safety };
+            worst = worst.worse(attempt.verdict()).worse(churn_verdict);
             let reason = attempt.reason.as_deref().unwrap_or_default();
-            println!("{scheduled}\n  {}: {reason}", attempt.symptom.verdict);
-            for what in &more {
-                worst = worst.worse(Verdict::Safety);
-                println!("  the fault caused extra object creations or deletions: {what}");
+            println!("{scheduled}");
+            for line in describe_failure(attempt.verdict(), reason, &more) {
+                println!("  {line}");
             }
             let command = save_failing_scenario(options, &entry, index, &with_fault)?;
             println!("  reproduce: {command}");
@@ -87,6 +87,19 @@ pub(super) fn run(options: &SweepArgs) -> Result<Verdict, CommandError> {
     let seconds = (real_monotonic_time() - began).as_secs_f64();
     println!("{} runs, {failed} failed, {seconds:.0} s", share.len());
     Ok(worst)
+}
+
+/// Returns one line for each reason why a run fails the sweep: the run's own failure, if any, and each of its extra
+/// object creations or deletions.
+fn describe_failure(verdict: Verdict, reason: &str, extra_churn: &[String]) -> Vec<String> {
+    let own = (verdict != Verdict::Pass).then(|| format!("{verdict}: {reason}"));
+    let extra = extra_churn.iter().map(|what| {
+        format!(
+            "{}: the fault must not cause extra object creations or deletions, but it did ({what})",
+            Verdict::Safety
+        )
+    });
+    own.into_iter().chain(extra).collect()
 }
 
 /// Whether the fault affects only the operator or the API server. A run with such a fault must not create or delete
@@ -177,6 +190,15 @@ mod tests {
         assert_eq!(texts.len(), 6);
         assert_eq!(texts[0], "kill the operator before its next write");
         assert_eq!(texts[5], "kill the operator after its 3rd write");
+    }
+
+    #[test]
+    fn a_run_that_only_has_extra_creations_is_not_described_as_a_pass() {
+        let extra = ["Pod demo-1 created 2 times instead of 1".to_owned()];
+        let lines = describe_failure(Verdict::Pass, "", &extra);
+        assert!(lines.len() == 1 && lines[0].starts_with("safety: "), "{lines:?}");
+        let lines = describe_failure(Verdict::Liveness, "too slow", &extra);
+        assert!(lines.len() == 2 && lines[0] == "liveness: too slow", "{lines:?}");
     }
 
     #[test]

@@ -49,6 +49,10 @@ impl RunNamespace {
         let is_temporary = existing_name.is_none();
         let mut namespace =
             Self { kube: kube.clone(), name, is_temporary, preexisting_pvc_uids: BTreeSet::new() };
+        // A new namespace has no PVCs. Also, an error from here on would leave it behind.
+        if is_temporary {
+            return Ok(namespace);
+        }
         let doing = format!("list the PVCs in namespace {}", namespace.name);
         let pvcs = namespace.list_pvcs().await.map_err(|error| kube_setup_error(&doing, &error))?;
         namespace.preexisting_pvc_uids = pvcs.into_iter().map(|(uid, _)| uid).collect();
@@ -164,5 +168,32 @@ fn ignore_not_found<T>(result: Result<T, kube::Error>) -> Result<(), kube::Error
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         other => other.map(drop),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::client::Body;
+
+    use super::*;
+
+    /// Denies requests for PVCs, and answers all others with a namespace.
+    async fn respond(request: Request<Body>) -> Result<Response<Body>, Infallible> {
+        let (code, reply) = if request.uri().path().ends_with("/persistentvolumeclaims") {
+            (403_u16, json!({"status": "Failure", "message": "forbidden", "code": 403}))
+        } else {
+            (200, json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}))
+        };
+        Ok(Response::builder().status(code).body(reply.to_string().into_bytes().into()).unwrap())
+    }
+
+    #[tokio::test]
+    async fn a_temporary_namespace_is_returned_for_cleanup_even_if_pvcs_cannot_be_listed() {
+        let kube = Client::new(tower::service_fn(respond), "default");
+        assert!(RunNamespace::use_existing_or_create_temp(&kube, None).await.is_ok());
+        assert!(RunNamespace::use_existing_or_create_temp(&kube, Some("shop")).await.is_err());
     }
 }

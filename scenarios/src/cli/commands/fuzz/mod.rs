@@ -22,7 +22,10 @@ pub(super) use worker::worker_args;
 
 use self::{campaign::FuzzCampaign, generator::ScenarioGenerator, reports::CampaignOutcome};
 use super::{CommandError, bad_input};
-use crate::{cli::FuzzArgs, fuzz::worker::WorkerTask, report::Verdict, stop_signal};
+use crate::{
+    cli::FuzzArgs, fuzz::worker::WorkerTask, report::Verdict, scenario::sentence::format_pattern,
+    stop_signal,
+};
 
 pub(super) fn run_fuzz(options: &FuzzArgs) -> Result<Verdict, CommandError> {
     let generator = ScenarioGenerator::new(options)?;
@@ -53,7 +56,7 @@ pub(super) fn run_campaign(
     campaign.finish()
 }
 
-/// Returns the randomly injectable fault kinds whose names match `only` (all if it is empty) but not `without`.
+/// Returns the randomly injectable fault kinds that match `only` (all if it is empty) but not `without`.
 pub(super) fn selected_fault_kinds(
     only: &[String],
     without: &[String],
@@ -68,22 +71,36 @@ fn filter_fault_kinds(
     only: &[String],
     without: &[String],
 ) -> Result<Vec<Fault>, CommandError> {
-    let known: Vec<String> = all.iter().map(Fault::kind_name).collect();
-    for word in only.iter().chain(without) {
-        if !known.iter().any(|kind| kind.contains(word.as_str())) {
+    let (wanted, excluded) = (find_fault_kinds(&all, only)?, find_fault_kinds(&all, without)?);
+    let selected =
+        |fault: &Fault| (only.is_empty() || wanted.contains(fault)) && !excluded.contains(fault);
+    Ok(all.into_iter().filter(selected).collect())
+}
+
+/// Returns the fault kinds that match any of `filters`. Fails if a filter matches none.
+///
+/// A filter is compared with the faults' names, and with their current sentences only if no name contains it. Rewording
+/// a sentence therefore does not change which faults an existing command line selects.
+fn find_fault_kinds(all: &[Fault], filters: &[String]) -> Result<Vec<Fault>, CommandError> {
+    let sentence = |fault: &Fault| format_pattern(fault.definition().words);
+    let mut found = Vec::new();
+    for filter in filters {
+        let is_in_name = |fault: &Fault| fault.kind_name().contains(filter.as_str());
+        let is_in_sentence = |fault: &Fault| sentence(fault).contains(filter.as_str());
+        if all.iter().any(is_in_name) {
+            found.extend(all.iter().copied().filter(is_in_name));
+        } else if all.iter().any(is_in_sentence) {
+            found.extend(all.iter().copied().filter(is_in_sentence));
+        } else {
+            let sentences: Vec<String> = all.iter().map(sentence).collect();
             return Err(bad_input(format!(
-                "`{word}` matches no fault that the fuzzer can inject. Choose from: {}",
-                known.join(", ")
+                "`{filter}` matches no fault that this command can inject. Pass one of these \
+                 lines, or a part of one, as it is written here:\n  {}",
+                sentences.join("\n  ")
             )));
         }
     }
-    let matches = |fault: &Fault, words: &[String]| {
-        let kind = fault.kind_name();
-        words.iter().any(|word| kind.contains(word.as_str()))
-    };
-    let selected =
-        |fault: &Fault| (only.is_empty() || matches(fault, only)) && !matches(fault, without);
-    Ok(all.into_iter().filter(selected).collect())
+    Ok(found)
 }
 
 fn shard_seeds(options: &FuzzArgs) -> impl Iterator<Item = u64> + Send + use<> {
@@ -105,6 +122,32 @@ mod tests {
         match Cli::try_parse_from(words).map(|cli| cli.command) {
             Ok(Command::Fuzz(options)) => options,
             other => panic!("{other:?}"),
+        }
+    }
+
+    fn names_selected_by(filter: &str) -> Vec<String> {
+        let kinds = selected_fault_kinds(&[filter.to_owned()], &[]).unwrap_or_default();
+        kinds.iter().map(Fault::kind_name).collect()
+    }
+
+    #[test]
+    fn a_fault_filter_falls_back_to_the_current_sentences() {
+        assert_eq!(names_selected_by("cut off"), ["cut off"]);
+        assert_eq!(names_selected_by("partition"), ["cut off"]);
+        assert_eq!(names_selected_by("PVC").len(), 3);
+        // The sentence `stop the API server` contains the word too, but its name does not.
+        assert_eq!(names_selected_by("stop"), ["stop the kubelet of", "stop the operator"]);
+    }
+
+    #[test]
+    fn an_unknown_fault_filter_lists_sentences_that_are_valid_filters() {
+        let Err(error) = selected_fault_kinds(&[], &["netsplit".to_owned()]) else {
+            panic!("the filter was accepted");
+        };
+        let message = error.to_string();
+        assert!(message.contains("\n  partition MEMBER for DURATION\n"), "{message}");
+        for line in message.lines().skip(1) {
+            assert!(!names_selected_by(line.trim()).is_empty(), "{line}");
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) enum ShardError {
     MissingRange { first: u64, last: u64, count: u64 },
     #[error("{path} has the invalid shard number {shard}/{count}; run that shard again")]
     InvalidNumber { path: PathBuf, shard: u64, count: u64 },
-    #[error("shard {shard} is incomplete: {why}")]
+    #[error("shard {shard} {why}")]
     Incomplete { shard: String, why: &'static str },
 }
 
@@ -125,12 +125,15 @@ impl ShardResults {
             previous = number;
             let why = match result.state {
                 Finished => continue,
-                Running => "it was killed or is still running. Let the shard run to completion",
-                StoppedBySignal => "a signal stopped it. Run the shard again",
+                Running => "is still running or was killed. Wait for it to finish, or run it again",
+                StoppedBySignal => "was stopped by a signal. Run the shard again",
                 StoppedAtFirstFailure => {
-                    "it stopped at its first failure. Run the shard again with --keep-going"
+                    "stopped at its first failure. Run the shard again with --keep-going"
                 }
-                NothingTested => "no run finished within the time limit. Increase --for",
+                NothingTested => {
+                    "reached its time limit before any run finished. Run the shard again with a \
+                     longer duration in --for"
+                }
             };
             self.problems.push(ShardError::Incomplete { shard: format!("{number}/{count}"), why });
         }
@@ -255,6 +258,8 @@ mod tests {
         for state in [Running, StoppedBySignal, StoppedAtFirstFailure, NothingTested] {
             let found = problems_with(&[to_json(&ShardResult { state, ..shard_result(2) })]);
             assert!(matches!(found[..], [ShardError::Incomplete { .. }]), "{state:?}");
+            // The report already puts this word in front of every problem.
+            assert!(!found[0].to_string().contains("incomplete"), "{state:?}");
         }
     }
 }

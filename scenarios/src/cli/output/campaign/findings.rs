@@ -155,7 +155,8 @@ impl CampaignResult<'_> {
     /// Failed runs and untested pairs of fault and cluster state are reported separately.
     pub(in crate::cli::output) fn campaign_level_errors(&self) -> Vec<String> {
         let shards = self.merged.iter().flat_map(|merged| &merged.problems);
-        let mut problems: Vec<String> = shards.map(|it| format!("incomplete: {it}")).collect();
+        let mut problems: Vec<String> =
+            shards.map(|it| format!("incomplete results: {it}")).collect();
         if self.tally.runs == 0 && self.options.lasting.is_some() {
             problems.push(NOTHING_TESTED_MESSAGE.to_owned());
         }
