@@ -241,16 +241,20 @@ impl fmt::Display for RestartReason {
             Self::Outdated => "its template is outdated",
             Self::Requested => "a restart was requested by annotation",
             Self::Fenced => "the annotation etcd.etcd.io/fenced requires the member to stop",
-            Self::Released => "the annotation etcd.etcd.io/fenced no longer lists the member",
+            Self::Released => {
+                "the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped"
+            }
             Self::EarlierMember => "the pod was created for an earlier member with the same name",
             Self::VolumeGone => "the pod's PVC was deleted before the pod started",
             Self::ForceNewCluster => {
                 "the approved quorum recovery starts this member with force-new-cluster"
             }
             Self::RecoveryOver => {
-                "the quorum recovery is done, so etcd must now run without force-new-cluster"
+                "the quorum recovery is done and etcd no longer needs the force-new-cluster flag"
             }
-            Self::HeldBack => "its container was killed and is in restart back-off",
+            Self::HeldBack => {
+                "its container was killed, and a new pod avoids the kubelet's restart back-off"
+            }
             Self::Stranded => "it is isolated from the other members",
             Self::Standoff => {
                 "this member and another are deadlocked, each waiting for the other to start"
@@ -280,7 +284,7 @@ impl Action {
 
     /// Describes the action after it has succeeded.
     pub(crate) fn describe_finished(&self, identity: &ClusterIdentity) -> String {
-        format!("finished step: {}", self.describe(identity))
+        format!("the operator {}", to_past_tense(&self.describe(identity)))
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {
@@ -350,7 +354,8 @@ impl Action {
             }
             Self::RemoveMember { why: RemovalReason::LearnerMisled, .. } => write!(
                 f,
-                "remove learner {member}, which wrongly started with the ID of the member that it replaces"
+                "remove learner {member} to add it again{before_reason} the learner mistakenly \
+                 took the member ID of a removed member with the same name"
             ),
             Self::RemoveMember { why: RemovalReason::DataLost(loss), .. } => {
                 write!(f, "remove member {member} to replace it{before_reason} {loss}")
@@ -364,13 +369,13 @@ impl Action {
             }
             Self::UpdateImage { .. } => write!(
                 f,
-                "update the image of member {member} without recreating its pod, because its PVC \
-                 is terminating and would be deleted with the pod"
+                "update the image of member {member} in its existing pod. Recreating the pod \
+                 would lose the data, because the member's PVC is being deleted"
             ),
             Self::WakeKubelet { .. } => write!(
                 f,
-                "make the kubelet retry starting the pod of member {member}, now that its PVC is \
-                 bound"
+                "annotate the pod of member {member} to make the kubelet retry starting the pod, \
+                 now that its PVC is bound"
             ),
             Self::GrowVolume { size, .. } => {
                 write!(f, "grow the volume of member {member} to {size}")
@@ -378,9 +383,9 @@ impl Action {
             Self::DeleteClaim { .. } => write!(f, "delete the volume of member {member}"),
             Self::KeepVolume { volume, .. } => write!(
                 f,
-                "keep volume {volume} of member {member}, because it may hold the only \
-                 copy of some writes. When the PersistentVolume is no longer needed, set its \
-                 persistentVolumeReclaimPolicy to Delete"
+                "keep volume {volume} of member {member} from being deleted with its PVC, because \
+                 the volume may hold the only copy of some writes. When the PersistentVolume is \
+                 no longer needed, set its persistentVolumeReclaimPolicy to Delete"
             ),
             other => other.fmt_maintenance_action(f, &member),
         }
@@ -390,5 +395,28 @@ impl Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write_description(f, &|ordinal: u32| ordinal.to_string(), ":")
+    }
+}
+
+/// Puts the verb that opens an action's description into the past tense.
+fn to_past_tense(description: &str) -> String {
+    let (verb, rest) = description.split_once(' ').unwrap_or((description, ""));
+    match verb {
+        "grow" => format!("grew {rest}"),
+        "keep" => format!("kept {rest}"),
+        _ => format!("{}ed {rest}", verb.strip_suffix('e').unwrap_or(verb)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::to_past_tense;
+
+    #[test]
+    fn a_finished_action_is_described_in_the_past_tense() {
+        assert_eq!(to_past_tense("add member 1 as learner"), "added member 1 as learner");
+        assert_eq!(to_past_tense("remove member 1"), "removed member 1");
+        assert_eq!(to_past_tense("grow the volume"), "grew the volume");
+        assert_eq!(to_past_tense("keep volume a"), "kept volume a");
     }
 }

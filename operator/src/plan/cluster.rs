@@ -159,7 +159,7 @@ impl<'a> Cluster<'a> {
             (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
             (None, None) => match self.external_members.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.external_unresponsive_reason(other),
-                None => "it is not in the membership".to_owned(),
+                None => "etcd no longer lists it as a member".to_owned(),
             },
         }
     }

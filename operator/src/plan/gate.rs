@@ -12,7 +12,7 @@ use crate::{
 
 /// The error returned when a step would leave too few healthy voters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("only {healthy} of {voters} voters would be healthy, and this step needs {needed}")]
+#[error("only {healthy} of {voters} voters would be healthy, and the operator requires {needed}")]
 pub struct QuorumError {
     /// Number of healthy voters after the step.
     pub healthy: usize,

@@ -114,8 +114,8 @@ impl fmt::Display for Task {
                 )
             }
             Self::DiscardRestoredData { .. } => f.write_str(
-                "discard the outdated or damaged data that an earlier restore left on the first \
-                 member's PVC",
+                "mark the data on the first member's PVC as unusable, because it is damaged or \
+                 comes from a cancelled restore",
             ),
             Self::RecordDrill(_) => f.write_str("update status.backup.drill"),
             Self::EndDrill { cluster, .. } => {

@@ -23,6 +23,10 @@ const RESTORING_MESSAGE: &str = "the backup is being restored";
 /// The condition message for a restore that has a problem. Do not reword it:
 /// `legacy_messages::reported_restore_failure` looks for this text.
 const RESTORE_FAULT_MESSAGE: &str = "the backup is not restored yet";
+/// The step that must precede the removal of external members. One that restarts without its data would bootstrap an
+/// empty cluster at the old address.
+const DISABLE_RESTARTS_HINT: &str = "Leave the external members running, but disable their \
+    automatic restart, because a restarted member could form a second cluster";
 
 /// The reason why the planner cannot make progress right now.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -215,7 +219,11 @@ impl Waiting {
                 "FirstMembersStarting",
                 Start,
                 message!(
-                    "{answering} of {wanted} initial members are responding{}",
+                    "{}{}",
+                    match answering {
+                        0 => "no initial member is responding yet".to_owned(),
+                        _ => format!("{answering} of {wanted} initial members are responding"),
+                    },
                     format_if_present(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
@@ -234,18 +242,18 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the external members probably lost their volumes and bootstrapped again as a \
-                     second cluster. They have less data than this EtcdCluster's members and no longer \
-                     list them as peers. The operator makes no changes. Stop the external members, or \
-                     point clients at this EtcdCluster"
+                    "the external members, which this operator does not run, probably lost their \
+                     volumes and bootstrapped again as a second cluster with less data. The \
+                     operator makes no changes. To keep clients away from that second cluster, \
+                     either stop the external members or point clients at this EtcdCluster"
                 ),
             ),
             Self::MembershipUnknown { why, trouble, advice } => (
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the operator cannot confirm quorum ({why}). It makes no changes until quorum \
-                     returns{}{}",
+                    "the operator cannot confirm quorum ({why}), and makes no changes until it \
+                     can{}{}",
                     format_if_present(trouble, |trouble| format!(". {trouble}")),
                     format_if_present(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
@@ -282,13 +290,18 @@ impl Waiting {
                 "MemberDraining",
                 Start,
                 message!(
-                    "pod {unready} is not ready yet. Until it is, the operator keeps {member} to \
-                     serve clients"
+                    "the operator will remove member {member} once pod {unready} is ready. Until \
+                     then, {member} is the only member behind the client Service"
                 ),
             ),
-            Self::QuorumAtRisk { step, refusal } => {
-                ("QuorumAtRisk", Fault, message!("not safe to {step}: {refusal}"))
-            }
+            Self::QuorumAtRisk { step, refusal } => (
+                "QuorumAtRisk",
+                Fault,
+                message!(
+                    "it is not yet safe to {step}, because {refusal}. The operator continues once \
+                     enough voters are healthy"
+                ),
+            ),
             Self::CorruptAlarm => (
                 "DataCorrupt",
                 Fault,
@@ -307,9 +320,9 @@ impl Waiting {
                 "VolumeClaimTerminating",
                 Fault,
                 message!(
-                    "the PVC of {member} was deleted and remains only while its pod exists. To keep the \
-                     data, do not delete the pod. The operator adds another member first, then \
-                     replaces {member}"
+                    "the PVC of {member} was deleted, and its data lasts only as long as the pod, \
+                     so do not delete the pod. The operator will copy the data to an extra \
+                     member, and only then replace {member}"
                 ),
             ),
             Self::VoterUnhealthy { member, why } => {
@@ -326,14 +339,19 @@ impl Waiting {
                 "OutsideWindow",
                 Scheduled,
                 message!(
-                    "{what} is waiting for {}. To start now, run {word}{}",
+                    "{} before {what}. To start immediately, run {word}{}",
                     match opens {
-                        Some(opens) => format!("the maintenance window that opens at {opens}"),
-                        None => "your approval, because there is no upcoming maintenance window"
+                        Some(opens) => format!(
+                            "the operator is waiting for the maintenance window that opens at \
+                             {opens}"
+                        ),
+                        None => "there is no upcoming maintenance window, so the operator is \
+                            waiting for your approval"
                             .to_owned(),
                     },
                     format_if_present(unread, |word| format!(
-                        ". The existing annotation is ignored, because {word:?} is not a valid timestamp"
+                        ". That command replaces the annotation's current value {word:?}, which \
+                         is not a valid timestamp and has no effect"
                     ))
                 ),
             ),
@@ -352,8 +370,9 @@ impl Waiting {
                      minor version than spec.version. To continue, change their version or \
                      spec.version so that the two match{}",
                     format_if_present(command, |command| format!(
-                        ". Or point clients at this cluster, make sure that the external members \
-                         will not be restarted, and remove them: {command}"
+                        ". Alternatively, finish the migration. Point clients at this \
+                         EtcdCluster. {DISABLE_RESTARTS_HINT}. Then run this command as is to \
+                         remove the external members: {command}"
                     ))
                 ),
             ),
@@ -389,20 +408,21 @@ impl Waiting {
                 "VolumeShrinkRefused",
                 Refused,
                 message!(
-                    "the spec asks for {wanted}, but the volumes have {has}. This difference may \
-                     be unintended, so the operator does not shrink them. First set \
-                     spec.storage.size to {has}. If you want smaller volumes, wait until the \
-                     cluster is Ready, then lower the size again"
+                    "the spec asks for {wanted}, but the volumes have {has}. To prevent \
+                     accidents, the operator shrinks volumes only if the spec matched them before \
+                     the edit. First set spec.storage.size to {has}. If you want smaller volumes, \
+                     wait until the cluster is Ready, then lower the size again"
                 ),
             ),
             Self::StorageClassRefused { wanted, has } => (
                 "StorageClassRefused",
                 Refused,
                 message!(
-                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. This \
-                     difference may be unintended, so the operator does not migrate them. First \
-                     set spec.storage.storageClassName to {has}. To migrate, wait until the \
-                     cluster is Ready, then set the field to {wanted} again"
+                    "the spec asks for StorageClass {wanted}, but the volumes use {has}. To \
+                     prevent accidents, the operator migrates volumes only if the spec matched \
+                     them before the edit. First set spec.storage.storageClassName to {has}. To \
+                     migrate, wait until the cluster is Ready, then set the field to {wanted} \
+                     again"
                 ),
             ),
             Self::Fenced { member, is_resized } => {
@@ -419,17 +439,18 @@ impl Waiting {
                 "FencingRefused",
                 Refused,
                 message!(
-                    "{member} is not stopped, although the annotation {FENCED_ANNOTATION} lists it: {why}"
+                    "the annotation {FENCED_ANNOTATION} asks the operator to stop {member}, but \
+                     {why}"
                 ),
             ),
             Self::NewerOperator => (
                 "ManagedByNewerOperator",
                 Step,
                 message!(
-                    "a newer operator release wrote the pod template, so the older operator that \
-                     now manages this cluster leaves the template unchanged. If you are \
-                     upgrading, stop the older operator. If you are rolling back on purpose, \
-                     remove the annotation etcd.etcd.io/rendering from the StatefulSet"
+                    "this operator leaves the pod template unchanged, because a newer operator \
+                     release wrote the template. If both releases are running, stop the older \
+                     one. If you rolled back on purpose, remove the StatefulSet's annotation \
+                     etcd.etcd.io/rendering, which marks the template as newer"
                 ),
             ),
             Self::Stopping => (
@@ -441,17 +462,23 @@ impl Waiting {
                 "ForeignMember",
                 Fault,
                 message!(
-                    "a managed member has duplicate or unexpected peer URLs ({}). Find its ID with \
-                     `etcdctl member list`, and remove it with `etcdctl member remove`. The operator \
-                     then adds the member again",
-                    peer_urls.join(", ")
+                    "a member of this EtcdCluster has a peer URL that the operator did not \
+                     assign, or that another member also has{}. Find the member's ID with \
+                     `etcdctl member list`, and remove the member with `etcdctl member remove`. \
+                     The operator then adds the member again",
+                    if peer_urls.is_empty() {
+                        String::new()
+                    } else {
+                        format!(". The operator does not recognize {}", peer_urls.join(", "))
+                    }
                 ),
             ),
-            Self::JoinRefused { endpoints, why } => (
+            Self::JoinRefused { why, .. } => (
                 "JoinRefused",
                 Fault,
                 message!(
-                    "the cluster at {endpoints} is unchanged, and the operator cannot join it yet. Reason: {why}"
+                    "the operator cannot join the existing etcd cluster in spec.bootstrap.join \
+                     yet. Reason: {why}"
                 ),
             ),
             Self::Joining { cluster, others } => (
@@ -465,11 +492,12 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "joined the existing cluster{}. Next: point clients at this cluster, make sure \
-                     that the external members ({others}) will not be restarted, then remove them: \
-                     {word}",
+                    "this EtcdCluster has joined the cluster of the external members \
+                     ({others}){}. To finish the migration, point clients at this EtcdCluster. \
+                     {DISABLE_RESTARTS_HINT}. Then run this command as is to remove the external \
+                     members: {word}",
                     if *alone {
-                        ". The external members still have quorum on their own"
+                        ", which would still keep quorum if the new members failed"
                     } else {
                         ""
                     }
@@ -479,19 +507,19 @@ impl Waiting {
                 "OthersStay",
                 Step,
                 message!(
-                    "the new member has all data. It remains a learner and serves no requests \
-                     until you approve the removal of the external members ({others}). Make sure \
-                     that those members will not be restarted. Then run {word} and immediately \
-                     point clients at this cluster"
+                    "this EtcdCluster's first member has all data, but remains a learner and \
+                     serves no requests until you approve the removal of the external members \
+                     ({others}). {DISABLE_RESTARTS_HINT}. Then run {word} as is. The external \
+                     members will stop serving, so immediately point clients at this EtcdCluster"
                 ),
             ),
             Self::BackupBeforeRemoval { backup, trouble, command } => (
                 "BackupBeforeRemoval",
                 Step,
                 message!(
-                    "the external members will be removed once a backup{} is complete{}. To retry a \
-                     failed backup, delete its EtcdBackup. If you cannot fix the cause, you can skip \
-                     the backup: {}",
+                    "the operator will remove the external members once a backup{} is complete{}. \
+                     If the backup fails, delete its EtcdBackup to retry. If the backup cannot \
+                     succeed, you can skip it: {}",
                     format_if_present(backup, |name| format!(" (EtcdBackup {name})")),
                     format_if_present(trouble, |trouble| format!(
                         ". The backup reports \"{trouble}\""
@@ -508,19 +536,20 @@ impl Waiting {
                 Fault,
                 message!(
                     "the cluster has external members ({others}), which count toward quorum but \
-                     are not managed by the operator. To hand the cluster over to them, set \
-                     spec.size to 0. To remove them: {word}"
+                     are not managed by the operator. If they should take over, set spec.size to \
+                     0, and the operator removes its own members. To remove the external members \
+                     instead, run this command as is: {word}"
                 ),
             ),
             Self::OthersTooFew { others, ours } => (
                 "OthersTooFew",
                 Fault,
                 message!(
-                    "cannot scale to 0: the external members would take over the cluster. That \
-                     needs {ours} external voters, but the cluster has only {others}. Add \
-                     external voters (if another EtcdCluster runs them, see its status). To stop \
-                     the cluster instead, first set spec.size back to {ours} and remove the \
-                     external members"
+                    "spec.size 0 hands the cluster over to its external members, which this \
+                     operator does not run. The handover waits, because the cluster has fewer \
+                     external voters ({others}) than managed ones ({ours}). Add external voters. \
+                     If another EtcdCluster runs them, see its status. To stop etcd instead, set \
+                     spec.size back to {ours}, remove the external members, then scale to 0"
                 ),
             ),
             Self::OtherCluster { expected, found } => (
@@ -536,8 +565,10 @@ impl Waiting {
                 if kind == "StatefulSet" { "StatefulSetNotOwned" } else { "ObjectNotOwned" },
                 Refused,
                 message!(
-                    "a {kind} named {name} already exists and belongs to {owner}. The operator leaves \
-                     the {kind} unchanged and creates nothing. Give this EtcdCluster another name"
+                    "this EtcdCluster needs a {kind} named {name}, but one already exists, and \
+                     the operator leaves it unchanged. Give this EtcdCluster another name, \
+                     because the {kind} is named after the EtcdCluster. The existing {kind} \
+                     belongs to {owner}"
                 ),
             ),
             Self::EarlierCluster { name, namespace, earlier, others, size } => (
@@ -549,8 +580,8 @@ impl Waiting {
                 "EarlierClusterKept",
                 Fault,
                 message!(
-                    "EtcdCluster {name} cannot reuse the volumes of the earlier cluster \
-                     yet: {why}"
+                    "EtcdCluster {name} has not adopted the PVCs that a deleted cluster with the \
+                     same name left behind. Reason: {why}"
                 ),
             ),
             Self::LoginRequired => (
@@ -596,7 +627,7 @@ fn format_if_present(text: &Option<String>, format: fn(&str) -> String) -> Strin
 }
 
 pub(super) fn describe_rollout(version_change: Option<&(String, String)>) -> String {
-    let Some((from, to)) = version_change else { return "rolling out the changed spec".to_owned() };
+    let Some((from, to)) = version_change else { return "updating the members' pods".to_owned() };
     let read = |text: &String| text.parse::<EtcdVersion>().ok();
     let verb = if read(to) < read(from) { "downgrading" } else { "upgrading" };
     let caution = read(to).and_then(EtcdVersion::known_issue_warning).map(str::to_owned);
@@ -613,20 +644,23 @@ fn leftover_pvcs_message(
 ) -> String {
     let all = claims.len();
     let fewer = format!(
-        " Before reusing them, set spec.size to {all}. With size {size}, the operator would delete the \
-         extra PVCs."
+        " To reuse the data, first raise spec.size from {size} to {all}, or the operator will \
+         delete the extra PVCs."
     );
     let fewer = if u32::try_from(all).is_ok_and(|all| all > size) { &fewer } else { "" };
     let claims = claims.join(", ");
     let others = others.iter().map(|DeletedCluster { uid, claims }| {
         let claims = claims.join(", ");
-        format!(". An even earlier cluster with the UID {uid} also left PVCs: {claims}")
+        format!(
+            ". An even earlier cluster with the UID {uid} also left PVCs ({claims}). To reuse \
+            those instead, put that UID into the first command"
+        )
     });
     format!(
         "an earlier cluster named {name} left PVCs behind ({claims}). The new cluster starts only \
-         after you decide whether to reuse them.{fewer} To reuse their data: `kubectl annotate \
-         etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. To keep \
-         the PVCs but start without their data: `kubectl annotate etcdcluster {name} -n \
+         after you run one of two commands as is.{fewer} To start with the old data: `kubectl \
+         annotate etcdcluster {name} -n {namespace} --overwrite {USE_VOLUMES_ANNOTATION}={uid}`. \
+         To start without that data and keep the PVCs: `kubectl annotate etcdcluster {name} -n \
          {namespace} --overwrite {START_EMPTY_ANNOTATION}={uid}`{}",
         others.collect::<String>()
     )

@@ -29,7 +29,8 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     if let Some((ordinal, _)) = doomed {
         let claim = identity.pvc_name(*ordinal);
         return Some(format!(
-            "PVC {claim} is about to be deleted together with the earlier cluster"
+            "PVC {claim} is about to be deleted together with that cluster. The operator cannot \
+             adopt such a PVC, and waits until it is gone"
         ));
     }
     let annotated = observed.left.values().filter(|it| it.data_of.is_some()).count();
@@ -40,27 +41,28 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
             None if annotated * 2 >= observed.left.len() => {
                 return Some(format!(
                     "PVC {name} does not record which member's data it holds, probably because \
-                     that member had just joined. If all other PVCs of the earlier cluster still \
-                     exist, delete PVC {name}. The operator then replaces the member, or \
-                     advises a quorum recovery if too few voters remain"
+                     its member had just joined. If none of that cluster's PVCs is missing, \
+                     delete PVC {name}. The operator then replaces the member, or explains how to \
+                     recover quorum if too few voters remain. If PVCs are missing, restore the \
+                     data into an EtcdCluster with another name"
                 ));
             }
             None => {
                 return Some(format!(
-                    "PVC {name} does not record which member's data it holds. Instead of adopting \
-                     the PVC, {RESTORE_FROM_PVC_ADVICE}"
+                    "PVC {name} does not record which member's data it holds, so it cannot be \
+                     adopted. Instead, {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.claim != claim.uid => {
                 return Some(format!(
-                    "PVC {name} is a copy of the original PVC, so its data may be older or newer \
-                     than the other members' data. Instead of adopting the PVC, \
+                    "PVC {name} is a copy of the PVC that its member used, and may be older or \
+                     newer than the other members' data, so it cannot be adopted. Instead, \
                      {RESTORE_FROM_PVC_ADVICE}"
                 ));
             }
             Some(data) if data.over_tls && desired.tls.is_none() => {
-                let why = "the earlier cluster's members used peer TLS. Set spec.tls as it was in \
-                    that cluster";
+                let why = "that cluster's members used peer TLS, but this EtcdCluster has no \
+                    spec.tls. Set spec.tls as in the deleted cluster's manifest";
                 return Some(why.to_owned());
             }
             Some(_) => {}
@@ -69,9 +71,9 @@ fn adoption_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     check_version_compatible(desired, observed)
 }
 
-const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. Set \
-     spec.bootstrap.restore.store to the PVC, and spec.bootstrap.restore.file to the path of \
-     member/snap/db on that PVC";
+const RESTORE_FROM_PVC_ADVICE: &str = "restore its data into an EtcdCluster with another name. In \
+    the new spec.bootstrap.restore, set store.volume.claimName to the PVC's name, and set file to \
+    the path on the volume that ends in member/snap/db";
 
 /// Returns an error message unless `spec.version` is the version that last ran on the volumes, or a valid upgrade from
 /// it.
@@ -83,9 +85,6 @@ fn check_version_compatible(desired: &Desired, observed: &Observed) -> Option<St
     let target = desired.version;
     let is_refused = running.is_minor_downgrade(target) || running.check_change_to(target).is_err();
     is_refused.then(|| {
-        format!(
-            "the earlier cluster's members ran etcd {latest}. Set spec.version \
-        to that version first"
-        )
+        format!("that cluster's members ran etcd {latest}. Set spec.version to that version first")
     })
 }

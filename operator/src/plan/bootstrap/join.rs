@@ -23,13 +23,13 @@ use crate::{
 /// can last long in a join, because the learner's promotion may need the user's approval.
 const MIN_JOINABLE_3_5_PATCH: u16 = 19;
 
-/// The error message if the operator cannot read an external voter's metrics.
+/// The error message if the operator cannot read an external voter's metrics. Follows the name of that voter.
 ///
 /// Before it promotes a learner, the operator checks in the leader's metrics that the learner is connected. Any voter
 /// may become the leader, so all voters must serve metrics.
-pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "The operator cannot read /metrics at \
-    that member's client URL, but needs the metrics to promote a learner safely. Run the member \
-    without --listen-client-http-urls";
+pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "does not serve /metrics to the operator, \
+    which needs the metrics to promote new members safely. The flag --listen-client-http-urls \
+    moves /metrics away from the client URL";
 
 /// Returns a plan that accepts or rejects the join. `None` if no join is requested.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
@@ -65,8 +65,8 @@ fn join_blocker(
     let EtcdVersion { major, minor, patch } = desired.version;
     if (major, minor) == (3, 5) && patch < MIN_JOINABLE_3_5_PATCH {
         return Some(format!(
-            "in the requested etcd version, learners pass the readiness probe, so clients would \
-             reach members that cannot serve them. To join, set spec.version to \
+            "in etcd 3.5.{patch}, a member that is still joining passes the readiness probe, so \
+             clients would reach a member that cannot serve them. Set spec.version to \
              3.5.{MIN_JOINABLE_3_5_PATCH} or later"
         ));
     }
@@ -89,8 +89,8 @@ fn member_join_blocker(
         let ours = identity.member_name(ordinal);
         return Some(format!(
             "has the peer URL that the new member {ours} needs. If the existing member is left \
-             over from an earlier EtcdCluster with this name, run {leave}. Otherwise give this \
-             EtcdCluster another name"
+             over from a deleted EtcdCluster with the same name as this one, remove the member by \
+             its ID with {leave}. Otherwise give this EtcdCluster another name"
         ));
     }
     if let Some(url) = member.peer_urls.iter().find(|url| is_loopback_url(url)) {
@@ -124,16 +124,26 @@ fn member_join_blocker(
         return Some("has no leader. Check that it can reach a majority of the members".to_owned());
     }
     if let Some(error) = report.errors.first() {
-        return Some(format!("reports {}. Fix this error first", error.trim()));
+        return Some(describe_member_error(error.trim()));
     }
     if !serves_metrics {
         return Some(format!(
-            "cannot be monitored. {NEEDS_METRICS_MESSAGE}. Alternatively, restore a snapshot \
-             instead of joining"
+            "{NEEDS_METRICS_MESSAGE}, so run the member without that flag. Alternatively, restore \
+             a snapshot instead of joining"
         ));
     }
     version_join_blocker(desired, &report.version)
         .or_else(|| peer_access_problem(desired, target, member))
+}
+
+fn describe_member_error(error: &str) -> String {
+    if !error.contains("NOSPACE") {
+        return format!("reports {error}. Fix this error first");
+    }
+    format!(
+        "reports {error}, which means that a database has reached its quota. Compact and \
+         defragment the existing cluster, then disarm the alarm"
+    )
 }
 
 fn version_join_blocker(desired: &Desired, version: &str) -> Option<String> {

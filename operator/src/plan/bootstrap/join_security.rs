@@ -20,8 +20,9 @@ pub(super) fn client_access_problem(
          with that role (username and password, or a client certificate). Alternatively, run \
          `etcdctl auth disable`"
     } else if target.authenticates && !has_certificates {
-        "authentication is enabled in that cluster, so the operator needs a client certificate to \
-         log in to the new members. Set spec.tls.clientCertificates to true"
+        "authentication is enabled in that cluster, and will also apply to the members that this \
+         EtcdCluster adds. The operator logs in to those members with a client certificate, so \
+         set spec.tls.clientCertificates to true"
     } else if target.access.issues_jwt == Some(true) && !issues_jwt(desired) {
         // A member with simple tokens would also register each login there as a token that anyone can guess.
         "the existing members issue JWTs, which the new members would reject. Copy the existing \
@@ -79,15 +80,17 @@ pub(super) fn peer_access_problem(
              check that the certificate is valid for that host"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
-            "rejects a peer certificate at {url}, although the operator signed it with \
-             peer-ca.key. Check that the Secret in spec.bootstrap.join.secretRef holds the CA \
-             from the member's --peer-trusted-ca-file. Also run the member without \
-             --peer-cert-allowed-cn and --peer-cert-allowed-hostname"
+            "rejects the new members' peer certificate at {url}. The operator signed the \
+             certificate with peer-ca.key from the Secret in spec.bootstrap.join.secretRef. Check \
+             that the member's --peer-trusted-ca-file has that key's CA, and that the member does \
+             not restrict peers with --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
         ),
         PeerTlsProblem::Rejected => format!(
-            "rejects the new members' peer certificate at {url}. Add peer-ca.key to the Secret in \
-             spec.bootstrap.join.secretRef. Alternatively, append peer.crt of Secret {} to every \
-             member's --peer-trusted-ca-file and restart the members one at a time",
+            "rejects the new members' peer certificate at {url}. To let the operator sign with \
+             the existing peer CA, add that CA's key as peer-ca.key to the Secret in \
+             spec.bootstrap.join.secretRef. Or, to trust the operator's CA, append peer.crt of \
+             Secret {} to each existing member's --peer-trusted-ca-file and restart those members \
+             one at a time",
             identity.ca_secret_name()
         ),
         PeerTlsProblem::Unreachable(why) => format!(

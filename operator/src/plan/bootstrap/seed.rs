@@ -77,13 +77,13 @@ impl fmt::Display for SeedStep {
             ),
             Self::Resync { ordinal } => write!(
                 f,
-                "make the kubelet retry starting the pod that initializes the volume of member \
-                 {ordinal}"
+                "annotate the volume initialization pod of member {ordinal}, so that the kubelet \
+                 retries starting that pod"
             ),
             Self::Limit { members } => write!(
                 f,
-                "bootstrap with only {members} of the members, because \
-                 the other volumes were not initialized in time"
+                "start the cluster with only {members} members and add the rest later, because \
+                 preparing the volumes of the rest has timed out"
             ),
             Self::Record { .. } => f.write_str(
                 "record the cluster ID and the initial members in \
@@ -105,7 +105,7 @@ pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed, now: Timesta
     let (wanted, seeded) = (first.cluster.members, first.seed_pods_with_data().count());
     let progress = format!("{seeded} of {wanted} volumes are initialized");
     let trouble = Some(match first.first_volume_init_problem() {
-        Some(trouble) => format!("{trouble}. So far, {progress}"),
+        Some(trouble) => format!("{progress}. {trouble}"),
         None => progress,
     });
     let waiting = Waiting::FirstMembers { answering: 0, wanted, trouble };
@@ -231,7 +231,8 @@ impl SeedPlanner<'_> {
     fn first_volume_init_problem(&self) -> Option<String> {
         let name = |ordinal| seed_pod_name(&self.desired.identity, ordinal);
         let failure = self.observed.seeds.iter().find_map(|(ordinal, seed)| {
-            Some(format!("{}: {}", name(*ordinal), seed.failure.as_ref()?))
+            let why = seed.failure.as_ref()?;
+            Some(format!("Initialization failed in pod {}: {why}", name(*ordinal)))
         });
         failure.or_else(|| {
             (0..self.cluster.members).find_map(|it| self.volume_init_blocked_reason(it))
@@ -247,18 +248,18 @@ impl SeedPlanner<'_> {
         let (pod, name) =
             (&self.observed.seeds.get(&ordinal)?.pod, seed_pod_name(identity, ordinal));
         if pod.terminating {
-            return Some(format!("pod {name} is being deleted"));
+            return Some(format!("Pod {name} is being deleted"));
         }
         let (why, wanted) = (pod.trouble.as_ref()?, self.desired.storage_class.as_deref());
         Some(match claim.class.as_ref().filter(|_| !claim.bound && pod.node.is_none()) {
             Some(class) if may_be_wrong_storage_class(class, wanted, why) => format!(
-                "pod {name}: {why}. PVC {claim_name} has the StorageClass {class}, which differs \
-                 from the spec. If that class is wrong, delete the PVC"
+                "PVC {claim_name} is not bound and has the StorageClass {class}, but the spec asks \
+                 for {}. If {class} is wrong, delete the PVC. Pod {name}, which initializes the \
+                 volume, reports \"{why}\"",
+                wanted.unwrap_or_default()
             ),
-            _ => {
-                let why = format!("{name}: {why}");
-                unbound_claim_message(&claim_name, claim.class.as_deref(), &why).unwrap_or(why)
-            }
+            _ => unbound_claim_message(&claim_name, claim.class.as_deref(), why)
+                .unwrap_or_else(|| format!("Initialization is held up in pod {name}: {why}")),
         })
     }
 }
@@ -283,9 +284,9 @@ fn unbound_claim_message(claim: &str, class: Option<&str>, pod_message: &str) ->
             PersistentVolume"
             .to_owned(),
     };
-    pod_message.contains("unbound immediate PersistentVolumeClaims").then(|| {
-        format!("PVC {claim} is not bound yet. {advice}. Scheduler message for pod {pod_message}")
-    })
+    pod_message
+        .contains("unbound immediate PersistentVolumeClaims")
+        .then(|| format!("PVC {claim} is not bound yet. {advice}"))
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ use crate::{
         outcome::RuleOutcome,
         pods::{fence, lost_ca},
         recovery::advice,
-        waiting::capitalize,
     },
     validate::Desired,
 };
@@ -185,9 +184,9 @@ pub(in crate::plan) fn manual_repair_advice(
         (!pod.terminating && would_pod_deletion_lose_data(desired, observed, ordinal))
             .then_some((ordinal, why))
     })?;
-    let advice = capitalize(&advice::save_data_advice(desired, observed, ordinal));
+    let advice = advice::save_data_advice(desired, observed, ordinal);
     let member = desired.identity.member_name(ordinal);
-    Some(Waiting::VoterUnhealthy { member, why: format!("{why}. {advice}") })
+    Some(Waiting::VoterUnhealthy { member, why: format!("{why}. However, {advice}") })
 }
 
 fn required_restart_reason(
@@ -198,8 +197,8 @@ fn required_restart_reason(
 ) -> Option<&'static str> {
     if lost_ca::trusts_only_lost_cas(observed, pod) {
         return Some(
-            "it needs a restart to load a new CA, because it trusts only a CA whose private key \
-             was lost. Until then, no replacement member can connect to it",
+            "it trusts only a CA whose private key was lost, so no replacement member can connect \
+             until the member's pod is recreated",
         );
     }
     let keeps_exiting = !pod.running

@@ -75,8 +75,8 @@ pub(in crate::plan) fn remove_approved_member(cluster: &Cluster<'_>) -> RuleOutc
     if let Some((_, voter)) = ours.find(|(_, it)| is_healthy && !cluster.gate.is_healthy(it.id)) {
         let reason = cluster.unhealthy_reason(voter.id);
         let why = format!(
-            "{reason}. The removal of external member {name} waits until all managed \
-             voters are healthy"
+            "{reason}. You approved the removal of external member {name}, but the operator waits \
+             until all of this EtcdCluster's own voters are healthy"
         );
         let member = cluster.member_name(voter.id);
         return RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why });
@@ -186,9 +186,9 @@ pub(in crate::plan) fn partition_advice(
     let command = approval.kubectl_command(identity);
     let message = format!(
         "the external members ({names}) may still be serving, with a network partition between \
-         them and this EtcdCluster's pods. Restore the network connection between the two groups. Only if \
-         you are certain that the external members will never start again, confirm their \
-         permanent loss: {command}"
+         them and this EtcdCluster's pods. Check that network connection, and repair it if \
+         needed. Only if you are certain that the external members will never start again, run \
+         this command as is to let the operator drop them from the cluster: {command}"
     );
     Some(Advice { message, approvals: vec![approval] })
 }

@@ -158,7 +158,7 @@ fn remove_voter_with_outdated_pvc(cluster: &Cluster<'_>) -> RuleOutcome {
         voters_with_outdated_pvc(cluster).max_by_key(|(ordinal, it)| (is_follower(it), *ordinal));
     let Some((ordinal, member)) = next else { return RuleOutcome::Settled };
     if let Err(refusal) = steps::check_can_remove(cluster, member.id) {
-        return postpone_replacement(cluster, refusal.to_string());
+        return postpone_replacement(cluster, format!("that is safe. Right now, {refusal}"));
     }
     if is_follower(member) {
         let why = RemovalReason::VolumeOutdated;

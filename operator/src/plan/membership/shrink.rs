@@ -59,9 +59,13 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
         Some(handover) => RuleOutcome::Act(handover),
         None => {
             let successor = cluster.voters().map(|it| it.1.id).find(|id| *id != victim.id);
+            let reason = successor.map_or_else(
+                || "it cannot transfer leadership".to_owned(),
+                |id| cluster.unhealthy_reason(id),
+            );
             let why = format!(
-                "it cannot take over leadership. The scale-down will remove the leader {name} \
-                 once another voter is healthy enough to lead"
+                "{reason}. The operator is scaling the cluster down, and will remove the leader \
+                 {name} once another voter is healthy enough to lead"
             );
             let member = successor.map_or(name, |id| cluster.member_name(id));
             RuleOutcome::Wait(Waiting::VoterUnhealthy { member, why })
@@ -121,7 +125,8 @@ fn choose_member_to_remove<'a>(
     Err(Waiting::VoterUnhealthy {
         member: cluster.desired.identity.member_name(last.0),
         why: format!(
-            "{}. If this member stays down, the scale-down removes it instead of a healthy member",
+            "{}. The operator is scaling the cluster down, and first waits for this member to \
+             recover. If the member stays down, the operator removes it rather than a healthy one",
             cluster.unhealthy_reason(last.1.id)
         ),
     })

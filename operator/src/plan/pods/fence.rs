@@ -83,15 +83,16 @@ fn find_member_to_fence<'a>(
 ) -> Result<(u32, &'a Member), String> {
     let (ordinal, id) = parse_fence_entry(cluster.desired, fence_entry);
     let member = ordinal.and_then(|it| Some((it, *cluster.members.get(&it)?)));
-    let (ordinal, member) = member.ok_or("there is no such member")?;
+    let (ordinal, member) = member.ok_or("there is no such member. Correct the annotation")?;
     if id == Some(INVALID_MEMBER_ID) {
         return Err(
-            "the text after `/` is not a hexadecimal member ID. Write NAME or NAME/ID".to_owned()
+            "the text after the slash is not a hexadecimal member ID. Write NAME or NAME/ID"
+                .to_owned(),
         );
     }
     if id.is_some_and(|id| id != member.id) {
-        return Err("the annotation gives an old member ID (the member with that ID has been \
-            replaced). Update or remove the ID"
+        return Err("the member with that ID has been replaced. Update or remove the ID in the \
+            annotation"
             .to_owned());
     }
     check_can_fence(cluster, ordinal, member).map(|()| (ordinal, member))
@@ -131,15 +132,19 @@ pub(in crate::plan) fn is_any_member_fenced(desired: &Desired, observed: &Observ
 fn check_can_fence(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> Result<(), String> {
     let (desired, observed) = (cluster.desired, cluster.observed);
     if member.learner {
-        return Err("the member is still a learner".to_owned());
+        return Err("the member is still a learner. The operator stops only voters, so it waits \
+            until the member is promoted"
+            .to_owned());
     }
     if is_config_fenced(desired, observed, ordinal) && !is_serving(observed, ordinal) {
         return Ok(());
     }
     if cluster.is_resizing() {
-        return Err("members are being added or removed".to_owned());
+        return Err("members are being added or removed. The operator waits until that has \
+            finished"
+            .to_owned());
     }
-    cluster.gate.check_stop(member.id).map_err(|refusal| refusal.to_string())
+    cluster.gate.check_stop(member.id).map_err(|why| format!("that is not safe, because {why}"))
 }
 
 /// Whether etcd has finished starting in the pod. A running container does not prove that, because a fenced member's

@@ -204,8 +204,8 @@ fn restart_healthy_member(
         }
         if let Some(ahead) = &observed.release_waits {
             return wait(format!(
-                "this cluster has its turn. The restart is due to an operator upgrade, and must \
-                 wait because {ahead}"
+                "other clusters have finished their restarts. An operator upgrade requires the \
+                 restarts, but {ahead}"
             ));
         }
     }
@@ -218,7 +218,7 @@ fn restart_healthy_member(
         return wait(why);
     }
     if let Err(refusal) = cluster.gate.check_restart(member.id) {
-        return wait(refusal.to_string());
+        return wait(format!("that is safe. Right now, {refusal}"));
     }
     if Some(member.id) != observed.leader() || cluster.gate.voter_count() == 1 {
         let restart = match keeps_version {
@@ -310,7 +310,10 @@ fn upgrade_blocker_if_writes_rejected(cluster: &Cluster<'_>) -> Option<String> {
     let runs = reports.filter_map(|report| report.version.parse::<EtcdVersion>().ok()).max()?;
     let leaves = cluster.desired.version.is_later_minor_than(runs);
     leaves.then(|| {
-        format!("Kubernetes lets the operator {what}. The last attempt was rejected: {why}")
+        format!(
+            "Kubernetes accepts the operator's writes again, because the operator must be \
+            able to record the new etcd version on the PVCs. Kubernetes refused to {what}: {why}"
+        )
     })
 }
 

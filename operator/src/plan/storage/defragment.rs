@@ -54,7 +54,7 @@ pub(in crate::plan) fn reclaim_space(cluster: &Cluster<'_>, now: Timestamp) -> R
     let Some((ordinal, member)) = next_member_to_defragment(cluster) else {
         return RuleOutcome::Settled;
     };
-    let what = || format!("defragmentation of {}", desired.identity.member_name(ordinal));
+    let what = || format!("defragmenting {}", desired.identity.member_name(ordinal));
     if !is_defragmentation_urgent(cluster, member)
         && let Some(waiting) = maintenance::wait_for_window(desired, observed, now, what())
     {
