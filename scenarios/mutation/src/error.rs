@@ -20,7 +20,11 @@ pub enum Error {
         clone of the repository"
     )]
     AlreadyInstrumented,
-    #[error("{RESULTS_FILE} is damaged ({0}). Start again in a new clone of the repository")]
+    #[error(
+        "{RESULTS_FILE} is damaged ({0}). The file cannot be recreated here, because the source \
+         files are already instrumented. Run `mutation instrument` and the stages again in a new \
+         clone of the repository"
+    )]
     Results(#[from] serde_json::Error),
     #[error("cannot run `{0}`: {1}")]
     Command(String, io::Error),
@@ -29,8 +33,9 @@ pub enum Error {
     )]
     NoCommandPasses,
     #[error(
-        "no mutation would affect any test command, so the binaries may be out of date. Rebuild \
-         after `mutation instrument`, and make sure that the test commands run the rebuilt binaries"
+        "no test command reached any mutation. The commands may be running binaries that were \
+         built before `mutation instrument` added the mutations. Rebuild, and make sure that the \
+         commands run the rebuilt binaries"
     )]
     NoMutantReached,
     #[error(

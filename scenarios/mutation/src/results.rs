@@ -58,9 +58,11 @@ impl MutationResults {
         match caught {
             Some((stage, command)) => format!("caught by {stage}: {command}"),
             None if self.stages.iter().any(|it| it.reached.contains(&id)) => "survived".to_owned(),
-            None => "survived, because the mutation never took effect. The tests never reached \
-                 this condition, or the mutation never changed its value"
-                .to_owned(),
+            None => {
+                "survived, because the tests either never evaluate this condition, or evaluate \
+                 it only when it already has the forced value"
+                    .to_owned()
+            }
         }
     }
 }

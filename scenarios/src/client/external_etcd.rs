@@ -121,10 +121,11 @@ impl User {
             sleep(Duration::from_secs(1)).await;
         }
         Err(WorldOperationError::Kubernetes {
-            doing: "confirm that the manually added etcd members became voters".to_owned(),
+            doing: "confirm that the operator has noticed the external etcd members".to_owned(),
             why: format!(
-                "status.members still does not list all of them as voters after \
-                 {EXTERNAL_VOTERS_LISTED_TIMEOUT:?}"
+                "the scenario added them to etcd as voters, but \
+                 {EXTERNAL_VOTERS_LISTED_TIMEOUT:?} later the EtcdCluster's status.members still \
+                 does not list all of them as voters"
             ),
         })
     }

@@ -124,7 +124,10 @@ async fn list_owned_objects(
     });
     let owned: Vec<_> = owned.collect();
     if owned.is_empty() {
-        let why = "the cluster owns no object of this kind".to_owned();
+        let why = format!(
+            "the scenario imitates a user here, but found no such object that is owned by {kind} \
+             {cluster}. Check whether the operator should have created one by this step"
+        );
         return Err(WorldOperationError::Kubernetes { doing: error_context.to_owned(), why });
     }
     Ok(owned)

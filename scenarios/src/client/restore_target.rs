@@ -22,6 +22,9 @@ const LEASE_TTL_SECS: i64 = 36_000;
 /// status is refreshed only periodically, and says `following: true` even while the backup lags slightly.
 const ASSUMED_ARCHIVING_DELAY: Duration = Duration::from_secs(45);
 
+const RESTORE_TARGET_EXPLANATION: &str = "The restore target is an earlier point in time that the \
+    scenario recorded. etcd must still have the keys and leases from that time";
+
 /// The cluster's keys at one revision, recorded for point-in-time recovery.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedRestoreTarget {
@@ -125,14 +128,19 @@ impl User {
         let since = status["since"].as_str().and_then(|it| it.parse::<Timestamp>().ok());
         if since.is_none_or(|since| since > then) {
             return Ok(Some(format!(
-                "continuous backup does not reach back to {then}, when the scenario recorded \
-                 its restore target. The value of status.backup.continuous is {status}"
+                "the scenario chose {then} as the time to restore to, but continuous backup does \
+                 not cover that time. The start of its coverage, status.backup.continuous.since, \
+                 is {}",
+                status["since"]
             )));
         }
         let age = self.elapsed().saturating_sub(at);
         Ok((age < ASSUMED_ARCHIVING_DELAY).then(|| {
-            "still waiting for continuous backup to archive the writes up to the restore target"
-                .to_owned()
+            format!(
+                "the scenario chose the time to restore to less than {} s ago. The test waits that \
+                 long for continuous backup to store the writes made until then",
+                ASSUMED_ARCHIVING_DELAY.as_secs()
+            )
         }))
     }
 
@@ -201,8 +209,8 @@ impl User {
                 let is = is.map_or("gone".to_owned(), ToString::to_string);
                 let key = String::from_utf8_lossy(key);
                 return Ok(Some(format!(
-                    "key {key} is {is}. When the scenario recorded the state to restore, the \
-                     value was {was}"
+                    "key {key} is {is}, but was {was} at the restore target. \
+                     {RESTORE_TARGET_EXPLANATION}"
                 )));
             }
         }
@@ -217,8 +225,8 @@ impl User {
         }
         Ok((granted != LEASE_TTL_SECS).then(|| {
             format!(
-                "the lease of key {LEASED_KEY} has a TTL of {granted} s instead of its original \
-                 {LEASE_TTL_SECS} s"
+                "the lease of key {LEASED_KEY} has a TTL of {granted} s, but had \
+                 {LEASE_TTL_SECS} s at the restore target. {RESTORE_TARGET_EXPLANATION}"
             )
         }))
     }

@@ -55,7 +55,7 @@ impl FailureCause {
         let stuck =
             context.stuck_planner_activity().filter(|_| outcome.verdict == Verdict::Liveness);
         if let Some((step, rule)) = stuck {
-            let what = format!("the planner is stuck at {step}");
+            let what = format!("the operator is stuck at its step `{step}`");
             return Self { verdict, what, rule, call: None };
         }
         Self::from_message(outcome.verdict, outcome.reason.as_deref().unwrap_or_default())
@@ -70,8 +70,10 @@ impl FailureCause {
 impl fmt::Display for FailureCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.what)?;
-        self.call.iter().try_for_each(|call| write!(f, "; call: {call}"))?;
-        self.rule.iter().try_for_each(|rule| write!(f, "; planner rule: {rule}"))
+        self.call.iter().try_for_each(|call| write!(f, "; operator call: {call}"))?;
+        self.rule
+            .iter()
+            .try_for_each(|rule| write!(f, ", chosen by the rule `{rule}` in its decision logic"))
     }
 }
 
@@ -220,11 +222,14 @@ mod tests {
         };
         let restart = |rule| LoggedPlan::with_action(rule, "RestartPod");
         let first = cause(restart("a"), "DELETE pods demo-1");
-        assert_eq!(first.to_string(), "copies; call: RestartPod; planner rule: a");
+        assert_eq!(
+            first.to_string(),
+            "copies; operator call: RestartPod, chosen by the rule `a` in its decision logic"
+        );
         assert_eq!(first, cause(restart("a"), "POST pods/eviction demo-4"));
         assert_ne!(first, cause(restart("b"), "DELETE pods demo-1"));
         let unplanned = cause(restart("a"), "MemberRemove 8e9f");
-        assert_eq!(unplanned.to_string(), "copies; call: MemberRemove");
+        assert_eq!(unplanned.to_string(), "copies; operator call: MemberRemove");
     }
 
     #[test]
@@ -252,7 +257,8 @@ mod tests {
             FailureCause::from_outcome(&outcome(Verdict::Liveness, message), &context_from(&seen))
                 .to_string()
         };
-        let stuck = "the planner is stuck at LearnerBehind; planner rule: promote learners";
+        let stuck = "the operator is stuck at its step `LearnerBehind`, chosen by the rule \
+            `promote learners` in its decision logic";
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 300), stuck);
         assert_eq!(cause("not ready", &waits("LearnerStarting"), 300), stuck);
         assert_eq!(cause("there are 2 pods", &waits("LearnerBehind"), 5), "there are # pods");

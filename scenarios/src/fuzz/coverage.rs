@@ -12,22 +12,23 @@ use crate::report::log_capture::LoggedPlan;
 const UNTESTABLE_WAIT_REASONS: &[(&str, &str)] = &[
     (
         "ExternalClusterRecreated",
-        "no scenario step or fault restarts external members without their data",
+        "fuzzing need not reach this state, in which etcd members that the operator does not \
+         manage have lost their data and formed a new cluster. No scenario wipes such members",
     ),
     (
         "ForeignMember",
-        "this happens when a peer URL is changed with `etcdctl member update`, \
-         which no scenario does",
+        "fuzzing need not reach this state, in which a member has a peer URL that the operator \
+         did not assign. No scenario changes a peer URL with `etcdctl member update`",
     ),
     (
         "LearnerBehind",
-        "this happens when a learner lags by 1,000 Raft entries. The test clients write too \
-         slowly to cause such a lag",
+        "fuzzing need not reach this state, in which a learner lags by 1,000 Raft entries. The \
+         test clients write too slowly to cause such a lag",
     ),
     (
         "LoginRequired",
-        "this happens when a user enables authentication directly in etcd, which no scenario \
-         does",
+        "fuzzing need not reach this state, in which etcd requires a login but the operator has \
+         no credentials. No scenario enables authentication directly in etcd",
     ),
 ];
 

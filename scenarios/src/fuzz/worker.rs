@@ -54,7 +54,7 @@ pub struct TaskResult {
 /// The reason why a worker returned no result for a task.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
-    #[error("the run did not end within {0} s of wall-clock time")]
+    #[error("the run did not end within {0} s of wall-clock time. A hung run counts as a crash")]
     Late(u64),
     #[error("the worker process died during the run")]
     Dead,

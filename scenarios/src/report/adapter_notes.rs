@@ -37,8 +37,8 @@ impl AdapterNotes {
             .map(|it| format!("the operator {it} (this does not affect its score)"));
         let lacking = self.not_modelled.iter().map(|it| {
             format!(
-                "the cause is possibly a simulator \
-                 limitation: {it}"
+                "the run may have failed only because the simulator lacks a feature. To find \
+                 out, test on a real cluster with --world kube. The error was `{it}`"
             )
         });
         left_out.chain(unscored).chain(lacking).collect()

@@ -89,7 +89,9 @@ pub fn prepare_world(
         WorldKind::Sim => Ok(WorldSetupOutcome::Here(PreparedWorld::Sim)),
         WorldKind::Process => prepare_process_world(etcd_path),
         WorldKind::Serve => Err(WorldSetupError(
-            "--world serve works only with `scenarios run --operator COMMAND --adapter FILE`"
+            "--world serve needs both the command that starts an operator and an adapter file \
+             that describes that operator. Choose another --world, or pass both as in `scenarios \
+             run --operator COMMAND --adapter FILE`"
                 .to_owned(),
         )),
         WorldKind::Kube => prepare_kube_world(kube),

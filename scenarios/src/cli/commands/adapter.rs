@@ -47,17 +47,15 @@ pub(super) fn test_adapter(options: &TestAdapterArgs) -> Result<Verdict, Command
     let mut verdict = outcome.verdict;
     for (key, expression) in adapter.expressions() {
         let EvaluationSummary { last, has_said } = expression.evaluation_summary();
-        let last = last.map_or(
-            "never evaluated, because the Kubernetes object that this expression reads was not \
-             found"
-                .to_owned(),
-            |it| it.unwrap_or_else(|why| why),
-        );
+        let last = last.map(|it| it.unwrap_or_else(|why| why));
+        let input = if key == "pods" { "pod" } else { "custom resource for the etcd cluster" };
+        let unevaluated = format!("never evaluated, because the test found no {input}");
         // This cluster has no memory limit and is never resized, so these two may stay empty.
         if has_said || ["read.memory", "read.target"].contains(&key) {
-            println!("{key:<16} {last}");
+            println!("{key:<16} {}", last.unwrap_or(unevaluated));
         } else {
-            println!("{key:<16} NEVER had a usable value. Last result: {last}");
+            let unusable = last.map(|it| format!("NEVER had a usable value. Last result: {it}"));
+            println!("{key:<16} {}", unusable.unwrap_or(unevaluated));
             verdict = verdict.worse(Verdict::Liveness);
         }
     }

@@ -47,14 +47,15 @@ pub(super) fn adapter_for_run(options: &RunArgs) -> Result<Option<Arc<Adapter>>,
         )),
         (WorldKind::Kube, OperatorChoice::Deployed, _) => load_adapter(path).map(Some),
         (WorldKind::Kube, ..) => Err(bad_input(
-            "on a real cluster, --adapter tests the operator that is already deployed. Remove \
-             --operator",
+            "--operator cannot start an operator when you pass both --adapter and `--world \
+             kube`. Remove --operator to test the operator that is already deployed in your \
+             Kubernetes cluster",
         )),
         (_, _, Some(option)) => Err(bad_input(format!("{option} requires `--world kube`"))),
         (_, OperatorChoice::Program(_), None) => load_adapter(path).map(Some),
         _ => Err(bad_input(
-            "--adapter requires the command that starts the operator, such as --operator \
-             './manager'",
+            "--adapter also requires --operator. Add that option with the command that starts \
+             your operator, for example --operator './manager'",
         )),
     }
 }

@@ -160,6 +160,7 @@ async fn execute_runs(
 ) -> Result<(), CommandError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (mut left, jobs) = (runs.len(), options.jobs.map_or(cores * RUNS_PER_CORE, usize::from));
+    let total = left;
     eprintln!("starting {left} runs in real time, {jobs} in parallel");
     let one_by_one = stream::iter(runs).then(async |run| {
         sleep(RUN_START_INTERVAL).await;
@@ -182,8 +183,10 @@ async fn execute_runs(
         left -= 1;
         let summary = summarize_run(&scored);
         eprintln!(
-            "operator {}, scenario {}: {summary} (runs left: {left})",
-            card.operator, scored.story
+            "[{} of {total} runs done] operator {}, scenario `{}`: {summary}",
+            total - left,
+            card.operator,
+            scored.story
         );
         card.runs.push(scored);
         card.runs.sort_by_key(|run| (run.story.clone(), run.seed));
@@ -240,11 +243,14 @@ fn describe_score_card_setup(options: &cli::ScoreCardArgs, runs_left: usize) -> 
     let unfinished = if runs_left == 0 {
         String::new()
     } else {
-        format!(". The results are incomplete (runs left: {runs_left})")
+        format!(
+            ". The results lack {runs_left} of the planned runs, because `scenarios card` is \
+             still running or was stopped early"
+        )
     };
     format!(
-        "tested on a simulated cluster (--world serve) with {seeds}, using version {} of the \
-         test harness{unfinished}",
+        "tested on a simulated Kubernetes cluster with {seeds}, using version {} of the test \
+         harness{unfinished}",
         *cli::BUILD_VERSION
     )
 }

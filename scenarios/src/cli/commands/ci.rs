@@ -36,7 +36,7 @@ pub(super) fn run_ci(options: &CiArgs) -> Result<Verdict, CommandError> {
             "FAILED  some scenario files did not pass. Their results are printed above the fuzzing output"
         );
     }
-    println!("the reports are in {}: start with summary.md", options.out.display());
+    println!("the reports are in the directory `{}`. Start with summary.md", options.out.display());
     match (campaign.stopped, verdict.worse(campaign.verdict)) {
         (Some(signal), Verdict::Pass) => Err(CommandError::StoppedBy(signal)),
         (_, worst) => Ok(worst),

@@ -39,7 +39,11 @@ pub(super) fn check_determinism(options: &CheckDeterminism) -> Result<Verdict, C
         }
         println!("seed {seed:<6}  trace {}", hashes[0]);
         if let Some(other) = seeds_by_hash.insert(hashes[0].clone(), seed) {
-            println!("seeds {other} and {seed} gave the same trace: the seed has no effect");
+            println!(
+                "seeds {other} and {seed} gave the same trace, so the seed does not control the \
+                 run. The check fails, because it also requires different seeds to give different \
+                 traces"
+            );
             println!("NONDETERMINISM  {}", options.scenario);
             return Ok(Verdict::Nondeterminism);
         }

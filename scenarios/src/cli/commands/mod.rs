@@ -191,7 +191,8 @@ fn print_language_reference() {
     );
     println!(
         "`any member` picks a random member. `the leader or any member` picks the leader, or a \
-         random member if there is no leader. The other roles accept `or any member` too."
+         random member if there is no leader. `or any member` may also follow `a follower`, `a \
+         learner` or `a majority`."
     );
     println!(
         "DELAY is a duration, such as 500ms. FACTOR (2 to 100), TIMES (1 to 10000) and \

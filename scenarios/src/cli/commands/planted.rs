@@ -103,8 +103,8 @@ fn selected_bugs(options: &PlantedBugsArgs) -> Result<Vec<&'static PlantedBug>, 
     let selected = options.shard.select_shard_items(named.map_err(bad_input)?);
     if selected.is_empty() {
         eprintln!(
-            "shard {}/{} has no planted bugs to test, because all the named bugs belong to \
-             other shards",
+            "shard {}/{} has nothing to test, which is not an error. The planted bugs that you \
+             named on the command line all belong to other shards",
             options.shard.index + 1,
             options.shard.of
         );

@@ -47,7 +47,8 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
     let mut progress = ProgressSpinner::on_stderr();
     let mut on_progress = |tried: u32, smallest: &_| {
         let line = format!(
-            "{tried} smaller scenarios tried. Faults in the smallest that still fails: {}",
+            "{tried} smaller scenarios tried. Fault count of the smallest failing scenario so \
+             far: {}",
             fault_count(smallest)
         );
         progress.show(&line);
@@ -63,8 +64,9 @@ pub(super) fn run(options: &ShrinkArgs) -> Result<Verdict, CommandError> {
         smallest.map_err(|why| operation_error(format!("start a worker process: {why}")))?;
     match smallest.tried {
         0 => eprintln!(
-            "cannot shrink the scenario: every smaller version would be invalid, or could fail \
-             even with a correct operator"
+            "the scenario is unchanged, because no smaller version was tried. Shrinking skips \
+             versions that are invalid or that even a correct operator could fail, since their \
+             failure would not show a bug"
         ),
         tried => eprintln!("smallest failing scenario found in {tried} attempts"),
     }

@@ -10,12 +10,12 @@ use crate::report::card::score::{CheckCategory, ScoreCard, ScoredRun};
 pub fn summarize_run(run: &ScoredRun) -> String {
     let end = match (&run.not_judged, run.wrong.contains_key(&CheckCategory::GetsThere)) {
         (Some(_), _) => "inconclusive".to_owned(),
-        (None, true) => "does not reach the desired state".to_owned(),
+        (None, true) => "the etcd cluster does not reach the desired state".to_owned(),
         (None, false) if run.never_came.is_empty() => format!("{} s", run.took_ms / 1000),
         (None, false) => {
             format!(
-                "reaches the desired state in {} s, \
-                but one of the scenario's faults was never injected",
+                "passes the convergence checks in {} s, although not all of the scenario's \
+                 faults were injected",
                 run.took_ms / 1000
             )
         }

@@ -137,9 +137,9 @@ impl RunReporter for ConsoleReporter {
         let verdict = if count == 0 { self.paint.green("PASS") } else { self.paint.red("FAILED") };
         let known = match reports.iter().filter(|report| report.known.is_some()).count() {
             0 => String::new(),
-            known => format!(", not counting {known} known to fail"),
+            known => format!(" unexpectedly, {known} failed as expected (marked `known to fail`)"),
         };
-        self.print_line(&format!("{verdict}  {count} of {} runs failed{known}", reports.len()));
+        self.print_line(&format!("{verdict}  {} runs, {count} failed{known}", reports.len()));
     }
 }
 

@@ -80,7 +80,8 @@ impl ScoreCard {
         let unread = match self.conclusive_runs().filter(|run| run.remarks.unread).count() {
             0 => String::new(),
             unread => format!(
-                ". In {unread} of the runs, the data could not be read back to check for loss"
+                ". Data loss could not be ruled out in {unread} of the {runs} runs, because \
+                 reading the data back failed"
             ),
         };
         let wrong = |aspect| self.runs.iter().filter(|run| run.wrong.contains_key(&aspect)).count();
@@ -105,7 +106,7 @@ impl ScoreCard {
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
             line(CheckCategory::Data, "lost or put at risk", &unread),
-            line(CheckCategory::Service, "quorum put at risk", &gap),
+            line(CheckCategory::Service, "the operator's actions put etcd's quorum at risk", &gap),
             (CheckCategory::GetsThere.name(), self.convergence_summary()),
             line(CheckCategory::Status, "inaccurate for too long", &overcount),
             line(CheckCategory::Manners, bad_manners, ""),

@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use chaos::world::{OperatorInterceptor, WorldSetupError};
+use chaos::{
+    invariants::ready_count_is_accurate::READY_COUNT_GRACE_PERIOD,
+    world::{OperatorInterceptor, WorldSetupError},
+};
 use futures::FutureExt;
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -171,25 +174,32 @@ async fn run_scenario(
     log(events, format!("using namespace {} on {server} to test {operator}", namespace.name));
     let outcome = runner::run_request(user, request, events).await;
     log(events, describe_sampling_results(world));
+    log(events, describe_pod_access(world));
     Ok(RunOutcomeWithTrace { outcome, trace_hash: None, trace: Vec::new(), effort: None })
 }
 
-/// Returns a timeline message about how often the EtcdCluster status was polled, and how accurate it was. The message
-/// also says whether connections to pods used port forwarding.
+/// Returns a timeline message about how often the EtcdCluster status was polled, and how accurate it was.
 fn describe_sampling_results(world: &KubeWorld) -> String {
     let found = world.sampler.results();
+    format!(
+        "polled the EtcdCluster status to check readyReplicas ({} reads succeeded, {} failed). \
+         The field exceeded the number of running pods for at most {} ms at a time, and up to {} \
+         ms is allowed",
+        found.samples,
+        found.unanswered,
+        found.max_overcount.as_millis(),
+        READY_COUNT_GRACE_PERIOD.as_millis(),
+    )
+}
+
+/// Returns a timeline message that says whether connections to pods used port forwarding.
+fn describe_pod_access(world: &KubeWorld) -> String {
     let mode = match world.dialer.access_mode() {
         Some(PodAccessMode::Direct) => "pods were reached directly by IP address",
         Some(PodAccessMode::Forward) => "pods were reached through kubectl port-forward",
         None => "no pod was reached",
     };
-    format!(
-        "polled the EtcdCluster status ({} reads succeeded, {} failed). readyReplicas exceeded \
-         the number of running pods for at most {} ms at a time. During the run, {mode}",
-        found.samples,
-        found.unanswered,
-        found.max_overcount.as_millis(),
-    )
+    format!("during this test, {mode}")
 }
 
 /// Waits for SIGINT or SIGTERM and sets `interrupted`. Then returns after `SHUTDOWN_GRACE_PERIOD`, or on a second

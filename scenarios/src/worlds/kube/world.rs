@@ -186,8 +186,8 @@ impl World for KubeWorld {
         let interceptor = self.operator.is_in_process().then_some(&self.interceptor);
         interceptor.ok_or_else(|| {
             unsupported_error(
-                ". Doing so means intercepting the operator's requests, which requires \
-                 --operator in-process",
+                ". This is supported only if the test can intercept the operator's requests. To \
+                 allow that, keep --world kube and pass --operator in-process",
             )
         })
     }

@@ -56,8 +56,9 @@ const USER_NAMESPACE_SYSCTLS: [(&str, &str, &str); 3] = [
 
 fn permission_advice(read_sysctl: impl Fn(&str) -> Option<String>) -> String {
     let mut text = String::from(
-        "\nRunning etcd or the operator as a real process needs a private network namespace, but \
-         this user is not allowed to create one.",
+        "\nRunning etcd or the operator as a real process needs a sandbox made of Linux \
+         namespaces, such as user and network namespaces. The test tried to create such a \
+         sandbox, but this user is not allowed to create one.",
     );
     let mut found = false;
     for (name, blocking, allowing) in USER_NAMESPACE_SYSCTLS {

@@ -84,7 +84,7 @@ impl<'a> FuzzCampaign<'a> {
         };
         let folder = options.out.display();
         fs::create_dir_all(&options.out).map_err(|error| {
-            bad_input(format!("failed to create the directory {folder}: {error}"))
+            bad_input(format!("failed to create the output directory `{folder}`: {error}"))
         })?;
         campaign.write_junit_report().map_err(CommandError::into_bad_input)?;
         campaign.save_shard_result().map_err(CommandError::into_bad_input)?;

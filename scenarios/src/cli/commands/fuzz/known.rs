@@ -44,7 +44,8 @@ impl FuzzCampaign<'_> {
             }
             eprintln!(
                 "{file} is marked `known to fail`, but its run ended with the verdict \
-                 `{verdict}` instead of the expected failure. It no longer counts as a known bug"
+                 `{verdict}` instead of the expected failure. Fuzzing therefore ignores the mark \
+                 this time. If the bug is fixed, remove the `known to fail` line from the file"
             );
             // Every shard reruns every file, but only one shard reports each result.
             // `ci` runs a renamed file with the other scenarios, and reports it there.

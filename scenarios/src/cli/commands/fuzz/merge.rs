@@ -51,7 +51,10 @@ pub(in crate::cli::commands) fn merge_shards(options: &MergeArgs) -> Result<Verd
     write_reports(&campaign, &options.out)?;
     let page = summary::render_campaign_markdown(&campaign.to_campaign_result());
     ci::publish_summary(&options.out, &page)?;
-    eprintln!("the reports are in {}: start with summary.md or index.html", options.out.display());
+    eprintln!(
+        "the reports are in the directory `{}`. Start with summary.md or index.html",
+        options.out.display()
+    );
     campaign.finish()?.to_command_result()
 }
 

@@ -18,8 +18,8 @@ pub(super) enum ShardError {
     )]
     NoResult(PathBuf),
     #[error(
-        "{path} is truncated or was written by another build of this program. Copy the file again. Parse \
-         error: {source}"
+        "{path} is truncated or was written by another build of this program. Replace the file \
+         with a complete copy, or run that shard again with this build. Parse error: {source}"
     )]
     Damaged { path: PathBuf, source: serde_json::Error },
     #[error(

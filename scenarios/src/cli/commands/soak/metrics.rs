@@ -93,8 +93,8 @@ impl SoakMetrics {
         for (name, help, count) in [
             (
                 "world_seconds",
-                "Elapsed seconds of the soak run (simulated time with --world sim). Updated each \
-                 time the clients' requests are verified",
+                "Elapsed seconds of the soak run (simulated time with --world sim). The value \
+                 advances in steps, not continuously",
                 seconds,
             ),
             (

@@ -11,9 +11,9 @@ use crate::fuzz::{
 /// The maximum number of seeds listed on one line. The JSON report has all of them.
 const MAX_LISTED_SEEDS: usize = 50;
 
-const COVERAGE_INTRODUCTION: &str = "the next lines show how much of the operator's \
-     decision logic was tested. A short fuzzing run normally leaves some of it untested. \
-     Untested logic fails the command only with --require-coverage.";
+const COVERAGE_INTRODUCTION: &str = "coverage of the operator's planner, the code that decides \
+    its next action (gaps are normal in a short run, and are an error only with \
+    --require-coverage):";
 
 /// A report entry for one failure cause or one failed scenario file.
 pub(in crate::cli::output) struct FailureEntry {
@@ -35,8 +35,8 @@ impl FailureEntry {
             details.push(format!("scenario shrunk (faults left: {faults}, attempts: {tried})"));
         }
         if found.shrink_skipped {
-            let note = "not shrunk: --shrink-total was used up (the time limit for minimizing \
-                 failures). To minimize this scenario, pass the saved file to `scenarios shrink`";
+            let note = "this scenario was not shrunk to a smaller one, because the time limit \
+                 --shrink-total ran out. To shrink it, pass the saved file to `scenarios shrink`";
             details.push(note.to_owned());
         }
         Self {
@@ -104,11 +104,15 @@ fn format_run_counts(failed: u64, runs: u64) -> String {
 
 pub(in crate::cli::output) fn format_known_cause(known: &KnownFailureCause) -> String {
     let KnownFailureCause { cause, file, note, .. } = known;
-    let seeds = format_seeds(&known.seeds);
+    let verdict = &cause.verdict;
+    let hits = if known.seeds.is_empty() {
+        format!("No other run hit this {verdict} failure")
+    } else {
+        format!("Fuzzing also hit this {verdict} failure with {}", format_seeds(&known.seeds))
+    };
     format!(
-        "known to fail: {note} (see {file}). Fuzzing hit this {} failure with {seeds}. Cause: \
-         {cause}",
-        cause.verdict
+        "ignored a known bug, \"{note}\", because {file} reproduces it and is marked `known to \
+         fail`. {hits}. Cause: {cause}"
     )
 }
 
@@ -174,14 +178,15 @@ impl CampaignResult<'_> {
 
     pub(in crate::cli::output) fn headline(&self) -> String {
         let tally = self.tally;
-        let mut parts = vec![format_run_counts(tally.unexpected_failure_count(), tally.runs)];
+        let counts = format_run_counts(tally.unexpected_failure_count(), tally.runs);
+        let mut parts = vec![if tally.known > 0 { counts + " unexpectedly" } else { counts }];
         match group_by_cause(self.found).len() {
             0 => {}
             1 => parts.push("1 distinct cause".to_owned()),
             causes => parts.push(format!("{causes} distinct causes")),
         }
         if tally.known > 0 {
-            parts.push(format!("not counting {} that failed with a known cause", tally.known));
+            parts.push(format!("{} failed because of a known bug", tally.known));
         }
         if let Some(merged) = self.merged {
             let (failed, runs) = (merged.suite.failed.len(), merged.suite.runs);

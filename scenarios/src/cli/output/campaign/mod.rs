@@ -84,8 +84,15 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
     text.extend(notes.map(|note| note + "\n"));
     let (reached, all) =
         (tally.coverage_target_count() - missing.len(), tally.coverage_target_count());
-    let listed = if options.situations { "" } else { " (--situations lists them)" };
-    text += &format!("{reached} of {all} pairs of fault and cluster state were tested{listed}\n");
+    let listed = if options.situations {
+        ""
+    } else {
+        ". Pass --situations to list the tested and the untested ones"
+    };
+    text += &format!(
+        "{reached} of {all} situations (a kind of fault in a given cluster state) were \
+         tested{listed}\n"
+    );
     text += &format!(
         "{:.1} simulated days, {} wall time, {} CPU time, {:.0} runs per core-minute\n",
         tally.simulated_days(),

@@ -31,9 +31,9 @@ pub fn render_html(report: &Report, scenario: &Scenario, log: &RunLog) -> String
     let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta \
          name=\"viewport\" \
-         content=\"width=device-width\">\n<title>{}</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>{} \
-         <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">world {}, seed {}, etcd \
-         {}, {} scenario time</p>\n",
+         content=\"width=device-width\">\n<title>{}</title>\n<style>{PAGE_CSS}</style>\n</head>\n<body>\n<h1>Scenario {} \
+         <span class=\"{class}\">{}</span></h1>\n<p class=\"setting\">test environment: {}, \
+         seed {}, etcd {}, {} scenario time</p>\n",
         escape_markup(&title),
         escape_markup(&subject.scenario),
         report.verdict.to_string().to_uppercase(),

@@ -28,8 +28,7 @@ pub(super) fn describe_planner_rule_for_write(call: &str, plans: &LoggedPlans) -
     let in_effect = plans.plans_in_effect();
     match join_deduplicated_names(in_effect.iter().filter_map(|plan| plan.rule.clone())) {
         Some(rules) => Some(format!("during: {rules}")),
-        None => (!in_effect.is_empty())
-            .then(|| "routine reconciliation (not caused by a planner rule)".to_owned()),
+        None => (!in_effect.is_empty()).then(|| "routine reconciliation".to_owned()),
     }
 }
 
@@ -58,8 +57,10 @@ pub(super) fn render_operator_writes_table(log: &RunLog) -> String {
     if !has_plans {
         return String::new();
     }
-    let mut html =
-        String::from("<h2>Operator writes and the planner rules that caused them</h2>\n");
+    let mut html = String::from(
+        "<h2>The operator's write requests, and which rule in its decision logic caused each \
+         one</h2>\n",
+    );
     let (earlier, last) = rows.split_at(rows.len().saturating_sub(MAX_INITIALLY_VISIBLE_WRITES));
     if !earlier.is_empty() {
         html += &format!(

@@ -105,8 +105,9 @@ impl DeployedOperator {
     pub(super) fn describe(&self) -> String {
         if self.initial_pods.is_empty() {
             return format!(
-                "the deployed operator. Operator crashes cannot be detected, because no pod has \
-                 the label {}",
+                "the deployed operator. The test found no operator pod with the label selector \
+                 {}, so it cannot detect operator crashes. Check that the operator is running and \
+                 has this label",
                 self.label
             );
         }

@@ -74,7 +74,7 @@ impl Operator {
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Deployed(operator) => operator.describe(),
-            Self::InProcess(_) => "the operator in this process".to_owned(),
+            Self::InProcess(_) => "the operator that is built into this test program".to_owned(),
             Self::Program(operator) => operator.describe(),
         }
     }
@@ -106,7 +106,10 @@ impl Operator {
             Self::InProcess(operator) => operator.launch(),
             Self::Program(operator) => operator.launch(),
         };
-        started.map_err(|error| host_command_error("the operator after a fault stopped it", &error))
+        started.map_err(|error| {
+            let what = format!("{} again after an injected fault stopped it", self.describe());
+            host_command_error(&what, &error)
+        })
     }
 
     /// Suspends or resumes the operator. Fails unless the operator runs as a child process (`--operator PATH`).
