@@ -77,7 +77,7 @@ pub enum RewriteError {
         last: i64,
     },
     /// The data to restore uses more leases than a rewrite can track. The value is the restore's target revision.
-    #[error("the data to restore uses too many etcd leases (the limit is {MAX_TRACKED_LEASES})")]
+    #[error("the data to restore uses too many etcd leases. The limit is {MAX_TRACKED_LEASES}")]
     Leases(i64),
     /// The changes to replay cannot be read.
     #[error("failed to read the writes made after the backup")]

@@ -111,14 +111,19 @@ pub async fn approve_with_confirmation(
     let Some(action) = action else { return Ok(format_approvals(session, name, &offers)) };
     let Some(offer) = offers.iter().find(|it| it.word == action) else {
         let listed = format_approvals(session, name, &offers);
+        let names: Vec<&str> = offers.iter().map(|it| it.word.as_str()).collect();
+        let pending = match names.as_slice() {
+            [] => String::new(),
+            names => format!(". Pending approvals: {}", names.join(", ")),
+        };
         return fail_with_message(format!(
-            "EtcdCluster {name} has no pending approval named `{action}`\n{listed}"
+            "EtcdCluster {name} has no pending approval named `{action}`{pending}\n{listed}"
         ));
     };
     let (namespace, details) = (&session.namespace, &offer.says);
     let prompt = format!(
-        "{details}\nEtcdCluster {name} in namespace {namespace} can lose writes if you approve \
-         {action}"
+        "{details}\nOnce you confirm, this command sets the annotation for you. EtcdCluster {name} \
+         in namespace {namespace} can lose writes if you approve {action}"
     );
     if !APPROVALS_WITHOUT_DATA_LOSS.contains(&offer.annotation.as_str()) && !confirm(&prompt) {
         let why = format!("{action} was not approved. Confirm at the prompt, or pass --yes");
@@ -149,7 +154,7 @@ fn format_approvals(session: &Session, name: &str, approvals: &[ApprovalRequest]
         }
         let command =
             session.format_plugin_command("approve", &format!("{name} {}", approval.word));
-        let _ = writeln!(text, "  {command}");
+        let _ = writeln!(text, "  To approve with this plugin, run {command}");
     }
     text
 }

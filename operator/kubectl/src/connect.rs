@@ -84,8 +84,8 @@ pub async fn connect(mut options: ConnectOptions) -> Result<Session, PluginError
 fn client_config_error(failure: &(dyn Error + 'static)) -> PluginError {
     let why = error_chain_to_string(failure);
     PluginError::Refused(format!(
-        "failed to load the Kubernetes client configuration: {why}. To choose a kubeconfig file, \
-         set KUBECONFIG or --kubeconfig"
+        "failed to load the Kubernetes client configuration. Check the kubeconfig, or choose \
+         another file with KUBECONFIG or --kubeconfig. The error was: {why}"
     ))
 }
 
@@ -109,8 +109,8 @@ fn apply_impersonation(config: &mut Config, options: &ConnectOptions) -> Result<
         return Ok(());
     }
     if user.impersonate.is_none() {
-        let why = "--as-group needs a Kubernetes user to impersonate: add --as USER (for the \
-                   `shell` command, --kube-as USER)";
+        let why = "--as-group needs a Kubernetes user to impersonate, so add --as USER. Only the \
+                   `shell` command takes --kube-as USER instead";
         return fail_with_message(why);
     }
     user.impersonate_groups = Some(options.impersonate_groups.clone());

@@ -27,10 +27,24 @@ pub fn find_section(name: &str) -> Result<&'static str, PluginError> {
         let mut all: Vec<&str> =
             runbook_sections().flat_map(parse_reason_and_alert_names).collect();
         all.sort_unstable();
-        let all = all.join(", ");
-        let why = format!("there is no manual entry for {name}. Available entries: {all}");
+        let (similar, all) = (suggest_similar_names(name, &all), all.join(", "));
+        let why = format!("there is no manual entry for {name}{similar}\nAvailable entries: {all}");
         PluginError::Refused(why)
     })
+}
+
+/// Returns a sentence that lists the `known` names that share a word with `name`, or nothing if there are none.
+fn suggest_similar_names(name: &str, known: &[&str]) -> String {
+    const MIN_WORD_LENGTH: usize = 4;
+    // Splitting CamelCase this way drops each word's first letter, which does not matter for a substring search.
+    let words = name.split(|it: char| !it.is_ascii_lowercase());
+    let words: Vec<&str> = words.filter(|it| it.len() >= MIN_WORD_LENGTH).collect();
+    let mut similar = known.to_vec();
+    similar.retain(|it| words.iter().any(|word| it.to_ascii_lowercase().contains(*word)));
+    if similar.is_empty() {
+        return String::new();
+    }
+    format!(". Similar entries: {}", similar.join(", "))
 }
 
 /// Rewrites the relative links in a runbook section, so that they can be followed from a terminal. In a release build
@@ -111,6 +125,13 @@ mod tests {
         for file in files {
             assert!(root.join(file).is_file(), "{file}");
         }
+    }
+
+    #[test]
+    fn names_that_share_a_word_are_suggested() {
+        let known = ["NoSpace", "QuorumLost"];
+        assert_eq!(suggest_similar_names("NoQuorum", &known), ". Similar entries: QuorumLost");
+        assert_eq!(suggest_similar_names("Nonsense", &known), "");
     }
 
     #[test]

@@ -64,7 +64,10 @@ impl PortForwarder {
     async fn connect_to_address(&self, host: &str, port: u16) -> io::Result<ForwardedStream> {
         let names = self.names.get_or_try_init(|| self.list_pods_by_ip()).await?;
         let pod = names.get(host).ok_or_else(|| {
-            io::Error::other(format!("no etcd member in this namespace has the address {host}"))
+            io::Error::other(format!(
+                "port forwarding found no running etcd pod with the address {host} in this \
+                 namespace. If the pod is starting, try again later"
+            ))
         })?;
         self.connect_to_pod(pod, port).await
     }

@@ -75,8 +75,8 @@ pub async fn restore_with_timeout(
     })?;
     let prompt = format!(
         "EtcdCluster {name} in namespace {}{to}. This replaces all current data. The operator \
-         first takes a safety backup. Writes made after it starts may be lost for good. The \
-         cluster is unavailable until the restore finishes",
+         first saves that data in a safety backup, but writes made after the safety backup starts \
+         may be lost for good. The cluster is unavailable until the restore finishes",
         session.namespace
     );
     if !confirm(&prompt) {
@@ -126,11 +126,11 @@ fn confirmation_text_for_point_in_time(
     if status.is_none_or(|it| it.continuous.is_none()) {
         let why = if cluster.spec.backup.as_ref().is_some_and(|it| it.continuous.is_some()) {
             "point-in-time recovery is not available yet, because the operator has not reported \
-             that continuous backup has started. Try again later, or restore an EtcdBackup or \
-             @latest instead"
+             that continuous backup has started. Try again later, name an EtcdBackup, or use \
+             @latest to restore the newest data in the backup store"
         } else {
-            "point-in-time recovery needs spec.backup.continuous, which is not set. Restore an \
-             EtcdBackup or @latest instead"
+            "point-in-time recovery needs spec.backup.continuous, which is not set. Name an \
+             EtcdBackup instead, or use @latest to restore the newest data in the backup store"
         };
         return fail_with_message(why);
     }
@@ -160,7 +160,8 @@ async fn confirmation_text_for_backup(
         ))
     })?;
     let of = &found.spec.cluster_ref.name;
-    let other = format!(" will get the data of ANOTHER cluster, {of}. It");
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let other = format!(" will get the data of ANOTHER cluster, {of}. EtcdCluster {name}");
     let other = if Some(of) == cluster.metadata.name.as_ref() { "" } else { &other };
     let status = found.status.unwrap_or_default();
     if status.phase != BackupPhase::Completed {

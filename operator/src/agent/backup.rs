@@ -68,7 +68,9 @@ async fn take_and_upload_backup(
     let behind = |failed| BackupError::Behind(job.member.clone(), failed);
     let confirmed = member.linearizable_revision().await.map_err(behind)?;
     if let Some(found) = find_existing_backup(store, job, confirmed).await? {
-        info!(backup = %found, "backup already exists in the store");
+        let BackupManifest { name, cluster, time, revision, .. } = &found.manifest;
+        info!(%name, %cluster, %time, %revision,
+            "the backup already exists in the store, so it is not taken again");
         return Ok(AgentOutcome { backup: found.manifest, pruned: Vec::new() });
     }
     let report = member.fetch_member_status().await.map_err(behind)?;

@@ -22,22 +22,23 @@ pub enum BackupError {
     Unknown(#[from] CatalogError),
     /// Several earlier clusters with this cluster's name have a backup of the requested name, so reuse is ambiguous.
     #[error(
-        "the store has several backups with this name: {}. To take a new backup, choose another \
-         name", format_backup_list(.0)
+        "the store has several backups with this name, from earlier clusters that had this \
+         cluster's name. It is unclear which one this EtcdBackup refers to. To take a new backup, \
+         choose another name. The stored backups are {}", format_backup_list(.0)
     )]
     Several(Vec<StoredBackup>),
     #[error(
-        "the backup name is taken by a backup from before this cluster was recreated: {0}. To \
-         back up the current data, choose another name for the EtcdBackup. To restore the old \
-         backup, set spec.bootstrap.restore in a new cluster"
+        "the backup name is taken by a backup from before this cluster was recreated. To back up \
+         the current data, choose another name for the EtcdBackup. To restore the old backup, set \
+         spec.bootstrap.restore in a new cluster. The old backup is {0}"
     )]
     Unclear(Box<StoredBackup>),
     /// The EtcdBackup was copied from an earlier cluster, but the backup that it describes is not in the store.
     #[error(
-        "the store has no backup with this name for cluster {0}. No new backup is taken, because \
-         this EtcdBackup was copied from an earlier cluster. To restore the original backup, \
-         create a new cluster and give the original store, prefix, namespace and cluster name in \
-         spec.bootstrap.restore"
+        "this EtcdBackup was copied from an earlier cluster and refers to an existing backup, but \
+         the store has no backup with this name for cluster {0}. No new backup is taken. To \
+         restore the original backup, create a new cluster and give the original store, prefix, \
+         namespace and cluster name in spec.bootstrap.restore"
     )]
     NotFound(String),
     #[error(transparent)]
@@ -65,11 +66,16 @@ pub enum BackupError {
         confirmed: i64,
     },
     /// The check before an in-place restore found that the files to restore are missing or unusable.
-    #[error("the backup store cannot restore {0}")]
+    #[error(
+        "the check before the requested restore found that the backup store cannot restore {0}"
+    )]
     NoWay(String, #[source] Box<FetchError>),
     /// The check before an in-place restore found that the files to restore cannot be decrypted. Reported even if the
     /// accompanying backup of the current data has failed too.
-    #[error("the backup store cannot restore {0} without the decryption key")]
+    #[error(
+        "the check before the requested restore found that the backup store cannot restore {0} \
+         without the decryption key. The error was"
+    )]
     NoKey(String, #[source] Box<FetchError>),
     #[error("failed to compress or encrypt the snapshot")]
     Packing(#[from] std::io::Error),

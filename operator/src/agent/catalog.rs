@@ -29,15 +29,16 @@ pub enum CatalogError {
     #[error("failed to read {0} from the store")]
     Read(String, #[source] object_store::Error),
     #[error(
-        "the store's credentials are not allowed to list the backups. Grant s3:ListBucket (S3) or \
-         storage.objects.list (GCS) on the bucket. The request failed with"
+        "the store's credentials are not allowed to list the backups. On the bucket, grant \
+         s3:ListBucket for S3, or storage.objects.list for GCS. The store's error was"
     )]
     NotListed(#[source] object_store::Error),
     #[error("failed to parse backup manifest {0}")]
     Damaged(String, #[source] serde_json::Error),
     #[error(
-        "backup {name} has format version {format}, but this release supports only up to version \
-         {COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION}. Use a newer operator"
+        "a backup has format version {format}, but this release supports only up to version \
+         {COMPRESSED_OR_ENCRYPTED_MANIFEST_VERSION}. Use a newer operator. The backup's manifest \
+         is {name}"
     )]
     Format {
         /// The path of the manifest.
@@ -61,8 +62,8 @@ impl StoredBackup {
 
 impl fmt::Display for StoredBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let BackupManifest { name, cluster, time, revision, size, .. } = &self.manifest;
-        write!(f, "{name} of {cluster} ({time}, revision {revision}, {size} bytes)")
+        let BackupManifest { name, cluster, time, revision, .. } = &self.manifest;
+        write!(f, "{name}, taken at {time} from cluster {cluster} at revision {revision}")
     }
 }
 
@@ -70,8 +71,8 @@ pub(super) fn format_backup_list(backups: &[StoredBackup]) -> String {
     let listed: Vec<String> =
         backups.iter().take(MAX_LISTED_BACKUPS).map(StoredBackup::to_string).collect();
     let rest = backups.len().saturating_sub(MAX_LISTED_BACKUPS);
-    let more = if rest > 0 { format!(" and {rest} more") } else { String::new() };
-    format!("{}{more}", listed.join(", "))
+    let more = if rest > 0 { format!("; and {rest} more") } else { String::new() };
+    format!("{}{more}", listed.join("; "))
 }
 
 /// Lists a cluster's backup and change log files. If `cluster` has no UID, includes every cluster with that name.

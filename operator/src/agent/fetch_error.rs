@@ -18,6 +18,7 @@ use crate::{
         version::{BackupVersionTooNewError, EtcdVersion},
     },
     database::{self, RewriteError},
+    error::error_chain_to_string,
     etcd::EtcdCallError,
     restorable::RevisionGap,
 };
@@ -37,9 +38,12 @@ pub enum FetchError {
     Keys(#[from] KeyFileError),
     #[error("failed to decrypt {0}")]
     Encrypted(String, #[source] DecryptionKeyError),
-    #[error("failed to decrypt or decompress {0}")]
+    #[error("{}", describe_unpack_error(.0, .1))]
     Unpack(String, #[source] UnpackError),
-    #[error("there is no backup {name} of {cluster} in the store{}", describe_available_backups(.others))]
+    #[error(
+        "there is no backup named {name} in the store for cluster {cluster}{}",
+        describe_available_backups(.others)
+    )]
     NotFound {
         name: String,
         cluster: String,
@@ -47,16 +51,20 @@ pub enum FetchError {
         others: Vec<String>,
     },
     #[error(
-        "several clusters named {cluster} have a matching backup: {}. To choose one, add its UID \
-         to the cluster name (NAMESPACE/NAME/UID)", format_backup_list(.found)
+        "several clusters named {cluster} have a matching backup. To choose one, set \
+         spec.bootstrap.restore.cluster to that cluster's NAMESPACE/NAME/UID. The matching backups \
+         are {}", format_backup_list(.found)
     )]
     Several {
         cluster: String,
         /// One matching backup for each cluster that had this name.
         found: Vec<StoredBackup>,
     },
-    #[error("{} is not covered by any backup of {cluster}{nearest}. Available backups: {}",
-        describe_restore_target(*.to), format_backup_list(.others))]
+    #[error(
+        "{} is not covered by any backup of {cluster}{nearest}. Choose another restore target. \
+         Available backups: {}",
+        describe_restore_target(*.to), describe_backup_revisions(.others)
+    )]
     NoMoment {
         to: RestoreTarget,
         cluster: String,
@@ -80,7 +88,7 @@ pub enum FetchError {
     /// The raw snapshot or data directory is missing or unusable.
     #[error(transparent)]
     Unfit(#[from] RawSnapshotError),
-    #[error("failed to read the database in {0}")]
+    #[error("{}", describe_unreadable_database(.0, .1))]
     Unreadable(String, #[source] database::ReadError),
     /// The database exceeds the backend quota, so etcd would reject all writes.
     #[error(
@@ -100,24 +108,28 @@ pub enum FetchError {
     Authentication(String),
     #[error("backup {0} is corrupt")]
     Damaged(String, #[source] SnapshotError),
-    #[error("failed to prepare backup {0} for the restore")]
+    #[error("{}", describe_rewrite_error(.0, .1))]
     Rewrite(String, #[source] RewriteError),
     /// The sidecar etcd that reads a copied data directory did not start serving.
     #[error(
-        "data directory {0} cannot be restored, because etcd did not start on a copy of it. To \
-         see why, run `kubectl logs POD -c etcd` for the restore pod. The last request to etcd \
-         failed with"
+        "data directory {0} cannot be restored, because etcd did not start on a temporary copy of \
+         the directory. To see why, run `kubectl logs POD -c etcd`, where POD is the EtcdCluster's \
+         name followed by -restore. The last request to etcd failed with"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
     /// The data directory to restore has etcd authentication enabled, so the etcd started on it denies a snapshot.
     #[error(
-        "data directory {0} has etcd authentication enabled, so it cannot be restored with \
-         dataDir. Set spec.bootstrap.restore.file to the directory's `member/snap/db` file \
-         instead. That file may lack the last writes, which are only in the WAL"
+        "data directory {0} has etcd authentication enabled, so the restore pod cannot log in to \
+         read the data. Remove spec.bootstrap.restore.dataDir, and set spec.bootstrap.restore.file \
+         to the directory's `member/snap/db` file instead. That file may lack the last writes, \
+         which are only in the WAL"
     )]
     Locked(String),
     /// The snapshot download from the sidecar etcd failed.
-    #[error("failed to take a snapshot of data directory {0}")]
+    #[error(
+        "the restore pod started a temporary etcd on a copy of data directory {0}, but failed to \
+         take a snapshot from that etcd"
+    )]
     NotRead(String, #[source] SnapshotError),
     #[error("failed to write to {0}")]
     Write(String, #[source] object_store::Error),
@@ -136,13 +148,72 @@ impl FetchError {
     pub(super) fn with_backup_name_and_recipients(self, backup: &BackupManifest) -> Self {
         let Self::Encrypted(_, why) = self else { return self };
         let keys = backup.recipients.join(" or ");
-        Self::Encrypted(format!("backup {} (encrypted for public key {keys})", backup.name), why)
+        Self::Encrypted(
+            format!("backup {}, which is encrypted for public key {keys}", backup.name),
+            why,
+        )
     }
+}
+
+fn describe_unpack_error(file: &str, why: &UnpackError) -> String {
+    match why {
+        UnpackError::Damaged(_) | UnpackError::Cut => format!(
+            "a file in the store cannot be unpacked, because {}. Replace the file with an intact \
+             copy, or restore another backup. The file is {file}",
+            error_chain_to_string(why)
+        ),
+        _ => format!("failed to unpack {file}"),
+    }
+}
+
+fn describe_unreadable_database(name: &str, why: &database::ReadError) -> String {
+    match why {
+        database::ReadError::File(_) => format!(
+            "the restore pod failed to read the database in its temporary copy of {name}. The \
+             error was"
+        ),
+        _ => format!("{name} cannot be restored, because {why}. Restore another backup"),
+    }
+}
+
+/// Describes why the backup `name` could not be prepared. Each text contains the text of `why`, so that
+/// [`error_chain_to_string`] appends only the causes of `why`.
+fn describe_rewrite_error(name: &str, why: &RewriteError) -> String {
+    match why {
+        RewriteError::Unreadable(why) => {
+            describe_unreadable_database(&format!("backup {name}"), why)
+        }
+        RewriteError::NotThere { .. } => format!(
+            "backup {name} cannot be restored as requested, because {why}. Choose a revision in \
+             that range"
+        ),
+        RewriteError::Leases(_) => format!(
+            "backup {name} cannot be restored, because {why}. Restore a backup or revision that \
+             has fewer leases"
+        ),
+        RewriteError::Later(_) => format!(
+            "the restore pod {why} named {name}. If a file of archived writes is damaged, restore \
+             a revision from before the damage, which loses all later writes. The error was"
+        ),
+        RewriteError::Write(_) => format!(
+            "the restore pod {why} of backup {name} to its emptyDir volume. Check the free disk \
+             space on the pod's node. The error was"
+        ),
+    }
+}
+
+fn describe_backup_revisions(backups: &[StoredBackup]) -> String {
+    let describe = |backup: &StoredBackup| {
+        let BackupManifest { name, revision, time, .. } = &backup.manifest;
+        format!("{name} at revision {revision}, taken at {time}")
+    };
+    backups.iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
 fn describe_available_backups(names: &[String]) -> String {
     match names {
-        [] => ", and the cluster has no other backups".to_owned(),
+        [] => ", and the cluster has no other backups there. Check the store and the cluster name"
+            .to_owned(),
         names => format!(". Available backups: {}", names.join(", ")),
     }
 }
@@ -195,7 +266,7 @@ pub struct LatestStateNotRestorableError {
 
 impl fmt::Display for LatestStateNotRestorableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the latest state (revision {}) cannot be restored, because ", self.gap.known)?;
+        write!(f, "the latest state, revision {}, cannot be restored, because ", self.gap.known)?;
         match (&self.backup, self.gap.restorable) {
             (Some(name), _) => write!(f, "the snapshot of backup {name} is not in the store")?,
             (None, Some(last)) => {
@@ -208,14 +279,14 @@ impl fmt::Display for LatestStateNotRestorableError {
         match self.gap.restorable {
             Some(last) => write!(
                 f,
-                ". If the store is still being replicated, wait for the file. Otherwise, accept \
-                 the loss of all writes after revision {last}. For a new cluster, set `to: \
-                 {last}` in spec.bootstrap.restore. For an existing cluster, restore `@{last}` \
-                 instead of `@latest`"
+                ". If the store is still being replicated, wait for the missing file. Otherwise, \
+                 accept the loss of all writes after revision {last}, the last that can be \
+                 restored. For a new cluster, set `to: {last}` in spec.bootstrap.restore. For an \
+                 existing cluster, request a restore of `@{last}` instead of `@latest`"
             ),
             None => f.write_str(
-                ". If the store is still being replicated, wait for the file. \
-                Otherwise, restore an older backup by name",
+                ". If the store is still being replicated, wait for that backup. Otherwise, \
+                 restore an older backup by name, which loses all later writes",
             ),
         }
     }
@@ -224,7 +295,10 @@ impl fmt::Display for LatestStateNotRestorableError {
 /// The reason why a raw snapshot or data directory cannot be restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RawSnapshotError {
-    #[error("file {file} was not found in the store{}", describe_nearby_files(.nearby))]
+    #[error(
+        "file {file} was not found in the store{}. Check the path in spec.bootstrap.restore.file",
+        describe_nearby_files(.nearby)
+    )]
     NotFound {
         file: String,
         /// Files near the missing snapshot, listed to help the user correct the path.
@@ -232,12 +306,15 @@ pub enum RawSnapshotError {
     },
     /// The `db` file or data directory changed while it was being copied, so a member is still writing to it.
     #[error(
-        "{0} is in use by a running member: stop the member first, or take a snapshot with \
-         `etcdctl snapshot save`"
+        "{0} changed while the restore pod was copying it, so it is in use by a running member. \
+         Stop that member first, or restore a snapshot taken with `etcdctl snapshot save`"
     )]
     InUse(String),
-    #[error("data directory {folder} was not found on the volume{}. Specify the directory that \
-    contains `member` as a subdirectory", describe_nearby_files(.nearby))]
+    #[error(
+        "the volume has no etcd data directory at the path {folder}{}. Set \
+         spec.bootstrap.restore.dataDir to the directory that contains `member` as a subdirectory",
+        describe_nearby_files(.nearby)
+    )]
     NoDataDir {
         folder: String,
         /// Files near the missing data directory, listed to help the user correct the path.
@@ -269,7 +346,30 @@ pub enum RawSnapshotError {
 
 fn describe_nearby_files(names: &[String]) -> String {
     match names {
-        [] => " (no other files found)".to_owned(),
-        names => format!(" (found instead: {})", names.join(", ")),
+        [] => ". No other files were found nearby".to_owned(),
+        names => format!(". Found instead: {}", names.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_of_a_failed_rewrite_is_stated_once() {
+        let store_error = || object_store::Error::Generic { store: "test", source: "full".into() };
+        for why in [
+            RewriteError::Unreadable(database::ReadError::File(store_error())),
+            RewriteError::Unreadable(database::ReadError::Unknown),
+            RewriteError::NotThere { wanted: 1, first: 2, last: 3 },
+            RewriteError::Leases(1),
+            RewriteError::Later("a gap".into()),
+            RewriteError::Write(store_error()),
+        ] {
+            let cause = why.to_string();
+            let error = FetchError::Rewrite("nightly".to_owned(), why);
+            assert!(error.to_string().contains(&cause), "{error}");
+            assert_eq!(error_chain_to_string(&error).matches(&cause).count(), 1, "{error}");
+        }
     }
 }

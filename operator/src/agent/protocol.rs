@@ -17,8 +17,8 @@ pub const MISSING_DECRYPTION_KEY_MESSAGE: &str = "is encrypted, but no decryptio
 /// The error text for restoring a backup that uses etcd authentication into a cluster without client certificates.
 /// Callers put the backup's name before this text.
 pub(crate) const CERTIFICATES_REQUIRED_MESSAGE: &str = "was taken with etcd authentication \
-     enabled, so clients of the restored cluster need certificates to log in. \
-     Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
+     enabled. The operator supports authentication only on clusters that require client \
+     certificates. Set spec.tls.mode to Required and spec.tls.clientCertificates to true";
 
 /// Error message for backups and restores when the operator has no image for agent pods.
 pub(crate) const NO_AGENT_IMAGE_MESSAGE: &str = "no container image is configured for backup and \

@@ -24,23 +24,25 @@ use ClusterAccessError::{Annotate, TimedOut, Watch};
 #[derive(Debug, thiserror::Error)]
 enum RestoreRequestError {
     #[error(
-        "a restore is already running, so no new one was requested. Try again after the \
-        running restore ends"
+        "a restore is already running, so your restore request was not submitted. Try again after \
+         the running restore ends"
     )]
     AlreadyRunning,
     #[error(
-        "no restore was requested: the etcd cluster ID has changed since this command started, \
-         possibly because of another restore. Check the cluster with `kubectl etcd status`"
+        "your restore request was not submitted, because the etcd cluster ID has changed since \
+         this command started. Another restore may have changed the ID. Check the cluster with \
+         `kubectl etcd status`"
     )]
     ClusterReplaced,
     #[error("the EtcdCluster was deleted while this command was running")]
     Deleted,
     #[error(
-        "no restore was requested, because the operator has not yet cleared an earlier request \
-         from the EtcdCluster's status. Check that the operator is running, and try again"
+        "your restore request was not submitted, because the operator has not yet cleared an \
+         earlier request from the EtcdCluster's status. Check that the operator is running, and \
+         try again"
     )]
     StaleVerdict,
-    #[error("no restore was requested")]
+    #[error("your restore request was not submitted. The error was")]
     NotSubmitted(#[source] ClusterAccessError),
     #[error(
         "the operator rejected the restore. The request was withdrawn: this command has already \
@@ -48,16 +50,21 @@ enum RestoreRequestError {
          operator's message: {0}"
     )]
     Rejected(String),
-    #[error("another client removed or replaced the restore request; check the cluster's status")]
+    #[error(
+        "another client of the Kubernetes API removed or replaced the annotation with your restore \
+         request, so your restore may not run. To see whether a restore is running, use `kubectl \
+         etcd status`"
+    )]
     Superseded,
     #[error(
-        "{}\nThe request is still in place, and the restore may start later. To withdraw it: {withdraw}",
+        "{}\nThe restore request is still in place, and the restore may start later. To withdraw \
+         the restore request, run {withdraw}",
         error_chain_to_string(cause)
     )]
     StillInPlace { cause: ClusterAccessError, withdraw: String },
     #[error(
-        "{}\nThe API server may have stored the request anyway, so the restore may start later. \
-         To withdraw it: {withdraw}",
+        "{}\nThe API server may have stored the restore request anyway, so the restore may start \
+         later. To withdraw the restore request, run {withdraw}",
         error_chain_to_string(cause)
     )]
     MaybeInPlace { cause: ClusterAccessError, withdraw: String },
@@ -169,7 +176,10 @@ impl RestoreRequest<'_> {
                         Ok(true) => return Err(RestoreRequestError::Rejected(message.to_owned())),
                         Ok(false) => {}
                         Err(cause) => {
-                            progress(&format!("the operator rejected the restore: {message}"));
+                            progress(&format!(
+                                "the operator did not start the restore, and this command failed \
+                                 to withdraw the request. The operator's message: {message}"
+                            ));
                             return Err(self.request_still_in_place_error(cause));
                         }
                     }

@@ -50,8 +50,8 @@ impl LogAwaitingBackup {
         }
         info!(
             from_revision = from,
-            "the change log has a gap, so new writes cannot be restored until the next full \
-             backup is complete"
+            "the change log has a gap. New writes are still archived, but can be restored only \
+             after the next full backup, which the operator takes automatically"
         );
         Ok(Some(detached))
     }
@@ -77,7 +77,10 @@ impl LogAwaitingBackup {
     }
 
     async fn fail_and_request_full_backup(self, writer: &mut LogWriter) -> ArchiverError {
-        let why = format!("the change log has a gap before revision {}", self.from + 1);
+        let why = format!(
+            "the change log of archived writes has a gap before revision {}",
+            self.from + 1
+        );
         writer.upload_log_file().await.err().unwrap_or(ArchiverError::NoBackup(why))
     }
 }

@@ -8,12 +8,16 @@ use tonic::Code;
 use crate::{
     agent::{StoreError, catalog::CatalogError, log::LogReadError},
     api::InvalidRecipients,
+    error::error_chain_to_string,
     etcd::EtcdCallError,
     tls::TlsError,
 };
 
 /// The maximum wait for a watch to deliver a revision that the member has already committed.
 pub(super) const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+
+const FULL_BACKUP_NEEDED_MESSAGE: &str =
+    "To resume, a full backup is needed, and the operator takes a new one automatically";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiverError {
@@ -26,19 +30,26 @@ pub enum ArchiverError {
     Recipients(#[from] InvalidRecipients),
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("a full backup is needed: {0}")]
+    #[error("{0}. {FULL_BACKUP_NEEDED_MESSAGE}")]
     NoBackup(String),
-    #[error("a full backup is needed, because the last change log file ({0}) cannot be read")]
+    #[error(
+        "the last change log file cannot be read: {}. {FULL_BACKUP_NEEDED_MESSAGE}. The file is {}",
+        error_chain_to_string(.1), .0
+    )]
     Damaged(String, #[source] LogReadError),
     /// The cluster does not match the stored change log: it is a different cluster, or it has lost logged revisions.
     #[error(
-        "the cluster does not match the change log in the backup store: {0}. Check that the log \
-         archiver's --recoveries flag equals the number of times that the cluster was recovered \
-         from quorum loss"
+        "the cluster does not match the change log in the backup store, because {0}. This can \
+         follow a restore or quorum recovery, after which the operator replaces the log archiver \
+         pod. If you run the archiver yourself, set --recoveries to the number of quorum \
+         recoveries"
     )]
     OtherHistory(String),
     /// The archiver lost its connection to the cluster, and gave up reconnecting.
-    #[error("writes since {until:.0} are not backed up")]
+    #[error(
+        "the log archiver cannot read from etcd, so writes since {until:.0} are not backed up. The \
+         last error was"
+    )]
     Lost {
         /// The time up to which all writes are safely in the backup store.
         until: Timestamp,
@@ -49,8 +60,8 @@ pub enum ArchiverError {
     #[error("the log archiver failed to reach the cluster. Last error")]
     Unreached(#[source] ConnectionError),
     #[error(
-        "writes since {until:.0} are not backed up, because the log archiver failed to store \
-         {file}"
+        "the log archiver failed to store a change log file, so writes since {until:.0} are not \
+         backed up. The error was"
     )]
     NotStored {
         /// The time up to which all writes are safely in the backup store.
@@ -91,7 +102,7 @@ pub enum ConnectionError {
     Ended,
     #[error("the member canceled the watch: {0}")]
     Refused(String),
-    #[error("etcd has compacted its history up to revision {0}")]
+    #[error("the watch cannot continue, because etcd has compacted its history up to revision {0}")]
     Compacted(i64),
     #[error("the member's watch did not deliver revision {0} within {WATCH_DELIVERY_TIMEOUT:?}")]
     Silent(i64),

@@ -125,12 +125,8 @@ impl LogWriter {
         let (last, known) = (self.last_revision(), self.history);
         if cluster_history != known {
             let what = format!(
-                "this is cluster {:x} after {} quorum recoveries, but the log is from cluster \
-                 {:x} after {} recoveries",
-                cluster_history.cluster,
-                cluster_history.recoveries,
-                known.cluster,
-                known.recoveries
+                "the etcd cluster ID is now {:x}, but the log is from cluster {:x}",
+                cluster_history.cluster, known.cluster
             );
             return Err(ArchiverError::OtherHistory(what));
         }

@@ -106,7 +106,8 @@ pub(super) async fn run_archiver(
                 None => ArchiverError::Unreached(lost),
             });
         }
-        warn!(error = %crate::error::error_chain_to_string(&lost), "reconnecting to etcd");
+        warn!(error = %crate::error::error_chain_to_string(&lost),
+            "archiving was interrupted; reconnecting to etcd");
         tokio::select! {
             () = context.stop.clone() => return Ok(()),
             () = sleep(RECONNECT_DELAY) => {}
@@ -235,9 +236,9 @@ impl LogArchiver<'_> {
         let Some(position) = find_resume_position(&self.store, self.job, history, is_near).await?
         else {
             return needed(format!(
-                "the store has no full backup that the change log can start from. Backups from \
-                 before the last restore or quorum recovery do not count (cluster ID: {:x}, \
-                 quorum recoveries: {})",
+                "the store has no full backup that the change log can start from. Only backups of \
+                 etcd cluster {:x} with a quorum recovery count of {} qualify, not those from \
+                 before a restore or recovery",
                 history.cluster, history.recoveries
             ));
         };
@@ -245,8 +246,8 @@ impl LogArchiver<'_> {
         if revision - last > MAX_CATCH_UP_REVISIONS {
             self.start_log_at_current_revision(member, history).await?;
             return needed(format!(
-                "the change log (at revision {last}) is too far behind the cluster's revision \
-                 {revision} to catch up"
+                "the change log ends at revision {last}, which is too far behind the cluster's \
+                 revision {revision} to catch up"
             ));
         }
         let mut writer = self.new_log_writer(history, position)?;

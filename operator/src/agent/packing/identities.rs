@@ -26,20 +26,22 @@ pub enum KeyFileError {
 pub enum DecryptionKeyError {
     #[error(
         "no decryption key is configured. Put the `age-keygen` key file in a Secret, and name the \
-         Secret in spec.backup.identitySecretRef (for a new cluster, \
-         spec.bootstrap.restore.identitySecretRef). If you run the agent by hand, \
-         pass --identity FILE instead"
+         Secret in spec.backup.identitySecretRef. A new cluster can also use \
+         spec.bootstrap.restore.identitySecretRef. Outside Kubernetes, pass --identity FILE \
+         instead"
     )]
     NotNamed,
     #[error(
-        "no decryption key was found. The Secret named in identitySecretRef (or the --identity \
-         file) is missing or has no {SECRET_KEY_PREFIX} line. Create it from an `age-keygen` key \
-         file that has no passphrase"
+        "no decryption key was found. The Secret named in identitySecretRef is missing or has no \
+         {SECRET_KEY_PREFIX} line. Create the Secret from an `age-keygen` key file that has no \
+         passphrase. Outside Kubernetes, check the --identity file"
     )]
     NoKey,
     /// A key file contains a malformed secret key, and none of the valid keys decrypts the backup.
     #[error(
-        "the secret key on line {line} of {file} is truncated or malformed. Copy the key again"
+        "the secret key on line {line} of {file} is truncated or malformed. Copy the key again \
+         from the original key file into the Secret named in identitySecretRef. Outside \
+         Kubernetes, fix the --identity file"
     )]
     Misspelt {
         file: String,
@@ -47,8 +49,9 @@ pub enum DecryptionKeyError {
         line: usize,
     },
     #[error(
-        "the file is encrypted with a different key. Add the secret key that was in use at backup time \
-         to the Secret named in identitySecretRef (or to the --identity file)"
+        "the file is encrypted with a different key. Add the secret key that was in use at backup \
+         time to the Secret named in identitySecretRef. Outside Kubernetes, add the key to the \
+         --identity file"
     )]
     OtherKey,
 }

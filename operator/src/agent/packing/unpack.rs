@@ -35,14 +35,20 @@ pub enum UnpackError {
     Cut,
     /// The file unpacks to more than this many bytes.
     #[error(
-        "the decompressed file is larger than the limit of {} MiB. Upload the extracted snapshot, \
-         or raise spec.options.quotaBackendBytes, from which the limit is derived", .0 >> 20
+        "the decompressed file is larger than the limit of {} MiB, which applies only to \
+         compressed files. Upload the extracted snapshot to the store, or raise the limit by \
+         raising spec.options.quotaBackendBytes", .0 >> 20
     )]
     TooLarge(u64),
     /// The zip archive does not contain exactly one file. Holds the actual number of files.
-    #[error("the zip archive has {0} files instead of one. Upload the extracted snapshot")]
+    #[error(
+        "the zip archive has {0} files instead of one. Upload the extracted snapshot to the store"
+    )]
     NotOneFile(usize),
-    #[error("the zip archive cannot be read ({0}). Upload the extracted snapshot")]
+    #[error(
+        "the zip archive cannot be read. Upload the extracted snapshot to the store. The zip error \
+         was: {0}"
+    )]
     Unsupported(async_zip::error::ZipError),
 }
 
