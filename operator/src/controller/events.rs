@@ -11,8 +11,8 @@ use tracing::{debug, info, warn};
 
 use super::ReconcileContext;
 use crate::{
-    api::EtcdCluster, cluster::identity::ClusterIdentity, plan::Action, report::Transition,
-    validate::Desired,
+    api::EtcdCluster, cluster::identity::ClusterIdentity, error::error_chain_to_string,
+    plan::Action, report::Transition, validate::Desired,
 };
 
 const MAX_PUBLISH_ATTEMPTS: usize = 5;
@@ -165,7 +165,9 @@ async fn publish_event(
         match context.events.recorder_for_next_event().publish(&event, &about).await {
             Ok(()) => return,
             Err(kube::Error::Api(answer)) if answer.reason == "AlreadyExists" => {}
-            Err(error) => return debug!(%error, "failed to record an Event"),
+            Err(error) => {
+                return debug!(error = error_chain_to_string(&error), "failed to record an Event");
+            }
         }
     }
     debug!("failed to record an Event: each attempt collided with the name of an existing Event");

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     api::{EtcdClusterStatus, MemberStatus},
+    error::error_chain_to_string,
     execute::{ActionOutcome, DeferReason, Executor, TaskResult, WriteFailed, with_task_results},
     observe::{ClusterObjects, LiveObjects, Observed},
     plan::{Action, Plan, Waiting, audit::audit, plan},
@@ -170,7 +171,8 @@ impl ReconcileRound<'_> {
         if observed.refused_write.is_none() && has_new_members {
             context.memory.set_annotated_status(self.cluster, Some(&status));
             if let Err(failed) = self.executor().reconcile_pvc_ownership(live, &status).await {
-                debug!(error = %failed, "failed to annotate a PVC; the next reconcile retries");
+                let error = error_chain_to_string(&failed);
+                debug!(error, "failed to annotate a PVC; the next reconcile retries");
             }
         }
         self.write_status(status).await?;
@@ -196,8 +198,11 @@ impl ReconcileRound<'_> {
             match executor.execute_seed_step(step, observed).await {
                 // A leftover seed pod must not block the members.
                 Err(failed) if observed.status.cluster_id.is_some() => {
-                    warn!(error = %failed, "failed to delete the temporary pod that initialized a \
-                        member's data directory")
+                    warn!(
+                        error = error_chain_to_string(&failed),
+                        "failed to delete the temporary pod that initialized a member's data \
+                         directory"
+                    );
                 }
                 done => done?,
             }
@@ -222,7 +227,13 @@ impl ReconcileRound<'_> {
         }
         if let Some(step) = &plan.restoring {
             if let Err(why) = executor.execute_restore_step(step, observed).await? {
-                debug!(cluster = self.desired.identity.name, ?step, reason = %why, "restore step deferred");
+                let reason = error_chain_to_string(&why);
+                debug!(
+                    cluster = self.desired.identity.name,
+                    ?step,
+                    reason,
+                    "restore step deferred"
+                );
             }
             return Ok(ActionOutcome::Nothing);
         }
@@ -250,7 +261,8 @@ impl ReconcileRound<'_> {
             }
             ActionOutcome::NotNow { action, why } => {
                 metrics.count_error(why.label());
-                debug!(cluster = self.desired.identity.name, %action, reason = %why, "action deferred");
+                let reason = error_chain_to_string(why);
+                debug!(cluster = self.desired.identity.name, %action, reason, "action deferred");
             }
         }
         Ok(outcome)

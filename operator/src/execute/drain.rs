@@ -13,6 +13,7 @@ use tracing::debug;
 
 use super::{DeferReason, Executor, StepResult};
 use crate::{
+    error::error_chain_to_string,
     observe::{Observed, PodView},
     plan::{Action, Plan},
     resources::pod,
@@ -44,7 +45,11 @@ impl Executor<'_> {
             Ok(Err(_)) => return Ok(draining(ENDPOINT_POLL_INTERVAL)),
             // For example, an admission policy forbids changing a pod's labels.
             Err(failed) if failed.non_transient_error_details().is_some() => {
-                debug!(error = %failed, "failed to take the member out of the client Service; continuing anyway");
+                debug!(
+                    error = error_chain_to_string(&failed),
+                    "failed to take a member out of the client Service before stopping it. The \
+                     operator stops the member anyway"
+                );
                 return Ok(Ok(()));
             }
             Err(failed) => return Err(failed),
@@ -91,7 +96,8 @@ impl Executor<'_> {
         for ordinal in plan.members_to_undrain(self.desired, observed) {
             let Some(pod) = observed.pods.get(&ordinal) else { continue };
             if let Err(failed) = self.set_serving_label(ordinal, pod, true).await {
-                debug!(error = %failed, "failed to put a member back into the client Service");
+                let error = error_chain_to_string(&failed);
+                debug!(error, "failed to put a member back into the client Service");
             }
         }
     }

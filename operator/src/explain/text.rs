@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Explanation, MemberSummary, TlsSummary};
+use crate::etcd::LOGIN_REQUIRED_MESSAGE;
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -24,7 +25,10 @@ impl fmt::Display for Explanation {
                 gate.quorum,
                 describe_quorum_margin(gate.healthy, gate.quorum)
             )?,
-            None => writeln!(f, "quorum      unknown: no majority is responding")?,
+            None => {
+                let quorum = describe_quorum_without_members(self.membership_unknown.as_deref());
+                writeln!(f, "quorum      {quorum}")?;
+            }
         }
         writeln!(f, "members")?;
         for member in &self.members {
@@ -49,6 +53,16 @@ impl fmt::Display for Explanation {
     }
 }
 
+/// Describes the quorum when the member list is unknown. If authentication withholds the list, etcd has still confirmed
+/// a linearizable read.
+fn describe_quorum_without_members(why_unknown: Option<&str>) -> &'static str {
+    if why_unknown == Some(LOGIN_REQUIRED_MESSAGE) {
+        "confirmed by etcd, but the voters cannot be counted without the member list"
+    } else {
+        "unknown: the voters cannot be counted without the member list"
+    }
+}
+
 fn describe_quorum_margin(healthy: usize, quorum: usize) -> String {
     match healthy.checked_sub(quorum) {
         Some(0) => "no further failure tolerated".to_owned(),
@@ -65,7 +79,7 @@ fn write_member(f: &mut fmt::Formatter<'_>, member: &MemberSummary) -> fmt::Resu
         None => "",
     };
     if member.role == "unknown" {
-        writeln!(f, "  {}  role and ID unknown (etcd needs quorum to report them)", member.name)?;
+        writeln!(f, "  {}  role and ID unknown (the member list could not be read)", member.name)?;
     } else {
         writeln!(f, "  {}  {}{health}, ID {id}", member.name, member.role)?;
     }
@@ -85,5 +99,17 @@ fn write_tls_summary(f: &mut fmt::Formatter<'_>, tls: &TlsSummary) -> fmt::Resul
             writeln!(f, "    tls     presents {shows}, and trusts the CAs in ConfigMap {list}")
         }
         None => writeln!(f, "    tls     presents {shows}, and requires no client certificate"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_withheld_member_list_still_confirms_quorum() {
+        let withheld = describe_quorum_without_members(Some(LOGIN_REQUIRED_MESSAGE));
+        assert!(withheld.starts_with("confirmed"), "{withheld}");
+        assert!(describe_quorum_without_members(Some("request timed out")).starts_with("unknown"));
     }
 }

@@ -15,7 +15,10 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use crate::metrics::{Metrics, OperatorState, PROMETHEUS_CONTENT_TYPE};
+use crate::{
+    error::error_chain_to_string,
+    metrics::{Metrics, OperatorState, PROMETHEUS_CONTENT_TYPE},
+};
 
 /// Maximum concurrent connections; enough for a few scrapers and the kubelet.
 const MAX_CONNECTIONS: usize = 32;
@@ -55,7 +58,7 @@ async fn serve_connection(stream: TcpStream, metrics: Metrics) {
         .serve_connection(TokioIo::new(stream), answer);
     match timeout(CONNECTION_TIMEOUT, connection).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => debug!(%error, "connection ended"),
+        Ok(Err(error)) => debug!(error = error_chain_to_string(&error), "connection ended"),
         Err(_) => debug!("an HTTP connection to the metrics and health server timed out"),
     }
 }

@@ -534,6 +534,26 @@ impl Observed {
         }
     }
 
+    /// Returns a user-facing explanation of why a voter is unhealthy although it responded with `report`. `pod` is
+    /// `None` for an external member.
+    pub(crate) fn responding_voter_problem(
+        &self,
+        report: &MemberStatusResponse,
+        pod: Option<&PodView>,
+    ) -> &'static str {
+        if self.corruption.is_member_corrupt(report.member_id) {
+            "its data differs from that of the other members"
+        } else if pod.is_some_and(|pod| pod.terminating) {
+            "its pod is terminating"
+        } else if pod.is_some_and(|pod| pod.withdrawn.is_some()) {
+            "it responds, but fails linearizable reads"
+        } else if report.leader.is_none() {
+            "it has no leader"
+        } else {
+            "it reports a different leader than the other members"
+        }
+    }
+
     /// Returns a user-facing explanation of why an external member is not responding.
     #[must_use]
     pub fn external_unresponsive_reason(&self, member: &Member) -> String {

@@ -13,7 +13,7 @@ use crate::{
     api::{MemberRole, MemberStatus},
     cluster::identity::ClusterIdentity,
     etcd::Member,
-    observe::{ClaimView, Membership, Observed},
+    observe::{ClaimView, Membership, Observed, PodView},
     plan::{InitialCluster, QuorumGate},
     validate::Desired,
 };
@@ -31,7 +31,7 @@ pub(super) fn compute_member_statuses(
         if has_member_stopped(&desired.identity, member, &observed.pods) {
             let ordinal = desired.identity.ordinal_of_name(&member.name);
             member.healthy = false;
-            member.message = ordinal.map(|it| observed.unresponsive_reason(it));
+            member.message = ordinal.map(|it| unready_reason(observed, it, &member.id));
         }
     }
     members
@@ -119,13 +119,38 @@ fn member_status(
         // Kept while the member is unreachable, because upgrades are validated against every member's version.
         version: report.map(|report| report.version.clone()).or_else(|| before?.version.clone()),
         db_size,
-        message: (!healthy).then(|| match ordinal {
-            Some(ordinal) => observed.unresponsive_reason(ordinal),
-            None => observed.external_unresponsive_reason(member),
-        }),
+        message: (!healthy).then(|| unhealthy_reason(observed, ordinal, member)),
         endpoints: if ordinal.is_none() { member.client_urls.clone() } else { Vec::new() },
         began_again: observed.second_cluster == Some(member.id),
     }
+}
+
+/// Returns the status message of an unhealthy member. `ordinal` is `None` for an external member.
+fn unhealthy_reason(observed: &Observed, ordinal: Option<u32>, member: &Member) -> String {
+    let pod = ordinal.and_then(|it| observed.pods.get(&it));
+    match (observed.report_by_id(member.id), ordinal) {
+        (Some(report), None) => observed.responding_voter_problem(report, None).to_owned(),
+        (Some(report), Some(_)) if !has_pod_problem(pod) => {
+            observed.responding_voter_problem(report, pod).to_owned()
+        }
+        (_, Some(ordinal)) => observed.unresponsive_reason(ordinal),
+        (None, None) => observed.external_unresponsive_reason(member),
+    }
+}
+
+/// Returns the status message of a member whose pod is not ready. `id` is the member ID in hexadecimal.
+fn unready_reason(observed: &Observed, ordinal: u32, id: &str) -> String {
+    let report = observed.report_by_ordinal(ordinal);
+    let responds = report.is_some_and(|it| format!("{:x}", it.member_id) == id);
+    if responds && !has_pod_problem(observed.pods.get(&ordinal)) {
+        return "it responds, but its pod is not ready".to_owned();
+    }
+    observed.unresponsive_reason(ordinal)
+}
+
+/// Whether the pod is missing or terminating, or Kubernetes reports why it is not running.
+fn has_pod_problem(pod: Option<&PodView>) -> bool {
+    pod.is_none_or(|pod| pod.terminating || pod.trouble.is_some())
 }
 
 /// Returns the PVC that holds a responding member's data, to be recorded in the status. Returns `None` if the observed
@@ -206,7 +231,7 @@ fn status_from_pod_readiness(
         role: MemberRole::Unknown,
         healthy,
         last_seen: last_seen(Some(member), healthy, now),
-        message: ordinal.filter(|_| !healthy).map(|it| observed.unresponsive_reason(it)),
+        message: ordinal.filter(|_| !healthy).map(|it| unready_reason(observed, it, &member.id)),
         ..member.clone()
     }
 }
@@ -218,5 +243,58 @@ fn debounce_db_size(size: i64, previous: Option<i64>) -> i64 {
     match previous {
         Some(previous) if (size - previous).abs() < MIN_CHANGE_BYTES.max(previous / 10) => previous,
         _ => size,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{etcd::MemberStatusResponse, observe::CorruptionVerdict};
+
+    /// Returns an observation in which pod 0 responds as member 1, which has no leader.
+    fn leaderless_member() -> Observed {
+        let report = MemberStatusResponse {
+            member_id: 1,
+            cluster_id: 0xc,
+            leader: None,
+            term: 2,
+            raft_index: 9,
+            applied_index: 9,
+            learner: false,
+            version: "3.6.17".into(),
+            db_size: 1,
+            errors: Vec::new(),
+        };
+        Observed {
+            pods: [(0, PodView::default())].into(),
+            reports: [(0, Ok(report))].into(),
+            ..Observed::default()
+        }
+    }
+
+    fn voter(id: u64) -> Member {
+        Member {
+            id,
+            name: "demo-0".into(),
+            peer_urls: Vec::new(),
+            client_urls: Vec::new(),
+            learner: false,
+        }
+    }
+
+    #[test]
+    fn an_unhealthy_voter_that_responds_is_reported_with_the_real_cause() {
+        let mut observed = leaderless_member();
+        assert_eq!(unhealthy_reason(&observed, Some(0), &voter(1)), "it has no leader");
+        observed.corruption = CorruptionVerdict::Of([1].into());
+        assert!(unhealthy_reason(&observed, Some(0), &voter(1)).contains("its data differs"));
+        assert!(unhealthy_reason(&observed, Some(0), &voter(2)).contains("different member ID"));
+    }
+
+    #[test]
+    fn an_unready_pod_is_said_to_have_another_member_id_only_if_it_does() {
+        let observed = leaderless_member();
+        assert_eq!(unready_reason(&observed, 0, "1"), "it responds, but its pod is not ready");
+        assert!(unready_reason(&observed, 0, "2").contains("different member ID"));
     }
 }

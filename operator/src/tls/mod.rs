@@ -51,9 +51,12 @@ impl fmt::Debug for CertKeyPair {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The operating system failed to provide random numbers.
-    #[error("failed to generate a private key: {0}")]
+    #[error(
+        "failed to generate a private key, because the operating system provided no random \
+        numbers: {0}"
+    )]
     Random(getrandom::Error),
-    /// Signing failed because the certificate parameters or the issuer are invalid.
+    /// Key generation or signing failed, for example because the certificate parameters or the issuer are invalid.
     #[error("failed to issue a certificate")]
     Make(#[from] rcgen::Error),
     /// A file does not contain a PEM certificate. The string says which file.

@@ -84,11 +84,10 @@ pub(crate) fn resolve_valid_spec<'a>(
         }
         false => "",
     };
+    let fallback = format!("The cluster keeps its last valid spec until you fix this{but}");
     Ok(LastValidSpec {
         cluster: Cow::Owned(earlier),
-        why: Some(format!(
-            "{invalid}. The cluster keeps its last valid spec until you fix this{but}"
-        )),
+        why: Some(SpecError::join(&[invalid.to_string(), fallback])),
         note: text.cloned(),
     })
 }
@@ -302,6 +301,14 @@ mod tests {
             let why = followed.why.expect("a reason");
             assert!(why.contains("spec.") && why.contains("last valid spec"), "{why}");
         }
+    }
+
+    #[test]
+    fn no_period_follows_an_error_that_ends_in_a_question_mark() {
+        let before = annotated_stateful_set(&cluster(1, json!({"size": 3})), None);
+        let wrong = cluster(2, json!({"replicas": 5}));
+        let why = resolve_valid_spec(&wrong, Some(&before)).unwrap().why.unwrap();
+        assert!(why.contains("did you mean spec.size? The cluster keeps"), "{why}");
     }
 
     #[test]

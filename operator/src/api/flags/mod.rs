@@ -52,6 +52,11 @@ const INITIAL_CORRUPT_CHECK_MESSAGE: &str = "is not supported, because with this
     corrupt member could keep healthy members from starting. Remove the setting, and use \
     spec.options.compactHashCheck to detect corruption";
 
+/// The message for an unknown flag. The list of supported flags is too long for a `SpecError`.
+const UNSUPPORTED_FLAG_MESSAGE: &str = "cannot be set, because the operator does not support this \
+    flag. Remove it, or correct its name. The supported flags are listed in the operator's \
+    documentation, in docs/operator/clusters.md";
+
 #[derive(Clone, Copy)]
 enum Etcd35FlagName {
     Same,
@@ -160,11 +165,7 @@ pub(super) fn flag_error(name: &str, value: &str) -> Option<String> {
     if let Some((_, field)) = FLAGS_WITH_SPEC_FIELDS.iter().find(|(flag, _)| *flag == name) {
         return Some(format!("has a dedicated field: use spec.options.{field}"));
     }
-    let names = SUPPORTED_FLAGS.map(|(name, ..)| name).join(", ");
-    Some(format!(
-        "cannot be set, because the operator does not support this flag. Remove it. The supported \
-         flags are {names}"
-    ))
+    Some(UNSUPPORTED_FLAG_MESSAGE.to_owned())
 }
 
 /// Returns the advice for a rejected `feature-gates` item, such as `LeaseCheckpoint=true`: what to write instead.
@@ -348,7 +349,7 @@ mod tests {
         assert_eq!(extra_wal_disk_bytes(&flag_map(&[("max-wals", "10")])), 320_000_000);
         assert!(why("quota-backend-bytes", "1").contains("spec.options.quotaBackendBytes"));
         for managed in ["data-dir", "unsafe-no-fsync", "force-new-cluster", "max-wal"] {
-            assert!(why(managed, "true").contains("flags are auth-token"), "{managed}");
+            assert!(why(managed, "true").contains("does not support"), "{managed}");
         }
     }
 
@@ -407,6 +408,12 @@ mod tests {
                 "{name}: {value}"
             );
         }
+    }
+
+    #[test]
+    fn the_error_for_an_unsupported_flag_is_not_abbreviated() {
+        let message = format!("spec.options.flags.unknown {}", why("unknown", "1"));
+        assert_eq!(crate::api::SpecError::new("spec.options", &message).message, message);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::{
         ReconcileContext,
         leader_election::{LeaderElectionConfig, LeaderElector},
     },
+    error::error_chain_to_string,
     metrics::Metrics,
 };
 
@@ -121,7 +122,8 @@ async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
         if !shard.is_crd_outdated()
             && let Err(error) = shard.claim_cluster(kube, &cluster).await
         {
-            debug!(lease, %error, "failed to take over a cluster from another shard");
+            let error = error_chain_to_string(&error);
+            debug!(lease, error, "failed to take over a cluster from another shard");
         }
     };
     futures::stream::iter(clusters).for_each_concurrent(MAX_CONCURRENT_TAKEOVERS, claim).await;

@@ -92,7 +92,7 @@ where
                 );
             }
         }
-        Err(error) => debug!(%error, "watch failed, retrying"),
+        Err(error) => debug!(error = error_chain_to_string(error), "watch failed, retrying"),
     });
     let pace = move |event: watcher::Result<Event<K>>| {
         let is_denied =
