@@ -60,10 +60,11 @@ impl TenantPolicy {
             issuer.filter(|it| !self.is_issuer_allowed(it))
         {
             let advice = format!(
-                "remove the field, or ask the operator's administrator to add {kind}/{name} to \
-                 --allowed-issuers"
+                "remove the field, or ask your Kubernetes administrator to add {kind}/{name} to \
+                 the operator's flag --allowed-issuers"
             );
-            reject("spec.tls.issuerRef", &format!("is the {kind} {name}"), &advice);
+            let setting = format!("is an issuer outside the allowlist ({kind} {name})");
+            reject("spec.tls.issuerRef", &setting, &advice);
         }
         let encrypts = spec.backup.as_ref().is_some_and(|it| it.encryption.is_some());
         spec.encryption_unclear |= encrypts && !errors.is_empty();
@@ -131,8 +132,8 @@ impl TenantPolicy {
             let is_default = name.is_empty() || name == "default";
             if !is_default && !self.allowed_service_accounts.iter().any(is_listed) {
                 let advice = format!(
-                    "remove the field, or ask the operator's administrator to add \
-                     {namespace}/{name} to --allowed-service-accounts"
+                    "remove the field, or ask your Kubernetes administrator to add \
+                     {namespace}/{name} to the operator's flag --allowed-service-accounts"
                 );
                 reject(&path, &format!("is {name:?}"), &advice);
             }

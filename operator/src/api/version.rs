@@ -281,8 +281,8 @@ impl EtcdVersion {
     pub fn known_issue_warning(self) -> Option<&'static str> {
         let (first, last) = WATCH_MEMORY_BUG_VERSIONS;
         (first..=last).contains(&self).then_some(
-            "etcd 3.6.5 to 3.6.8 need up to 2.6 times the usual memory when there are many \
-             watches. This is fixed in 3.6.9",
+            "warning: with many watches, the target version needs up to 2.6 times the usual \
+             memory, so prefer 3.6.9 or later",
         )
     }
 

@@ -24,7 +24,7 @@ pub enum HttpGetError {
     #[error("failed to GET {path}")]
     Http { path: String, source: hyper::Error },
     /// The response body was truncated, too large, or not UTF-8.
-    #[error("failed to read the HTTP response body of {0}")]
+    #[error("GET {0} returned no complete, readable response")]
     Body(String),
     #[error("the HTTP request got no answer within {REQUEST_TIMEOUT:?}")]
     Silent,

@@ -43,12 +43,15 @@ pub(super) fn continuous_backup_condition(
         let latest = backups.latest.as_ref().and_then(|it| Some((it.name.as_ref()?, it.time?)));
         let latest = latest
             .map(|(name, time)| format!(". The latest full backup, {name}, was taken at {time}"));
-        let why = archiver.map_or("the log archiver pod does not exist", |it| {
-            it.why.as_deref().unwrap_or("the log archiver pod has not reported a cause")
-        });
+        let why = match archiver.map(|it| it.why.as_deref()) {
+            None => "Reason: the log archiver pod does not exist".to_owned(),
+            Some(Some(why)) => format!("Reason: {why}"),
+            Some(None) => "To find the cause, check the log and events of the log archiver pod \
+                (named *-follow)"
+                .to_owned(),
+        };
         let message = format!(
-            "continuous backup has stalled: writes have not been archived since {since}. Reason: \
-             {why}{}",
+            "continuous backup has stalled: writes have not been archived since {since}. {why}{}",
             latest.unwrap_or_default()
         );
         return Some((false, ContinuousBackupView::FALLING_BEHIND_REASON, message));

@@ -95,7 +95,7 @@ fn freshness_condition(backups: &BackupsView, now: Timestamp) -> Option<BackedUp
     let until = time_when_backup_becomes_stale(backups, last)?;
     let failing = latest.failing.map(|(_, why)| why);
     let because = failing.map_or_else(String::new, |why| {
-        format!(". The latest backup attempt has not completed. Reason: {why}")
+        format!(". A new backup is delayed or has failed. Reason: {why}")
     });
     let Some(name) = latest.name else {
         let is_normal = because.is_empty() && now < until;

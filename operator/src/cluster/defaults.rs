@@ -67,8 +67,7 @@ impl EtcdOptionDefaults {
                 "raise spec.options.quotaBackendBytes (if the volumes have enough free space)"
             }
             Self::Lasting | Self::Bounded => {
-                "raise spec.storage.size to get a larger quota (or raise \
-                 spec.options.quotaBackendBytes, if it is set)"
+                "raise spec.options.quotaBackendBytes if it is set, or else spec.storage.size"
             }
         }
     }

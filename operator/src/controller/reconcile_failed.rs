@@ -16,7 +16,7 @@ pub enum ReconcileFailed {
     #[error(transparent)]
     Invalid(#[from] InvalidSpec),
     /// The caches are closed because the operator is shutting down.
-    #[error("failed to read the operator's watch caches")]
+    #[error("the reconcile was interrupted, which is normal while the operator shuts down")]
     Caches(#[from] CachesClosed),
     /// The plan failed the safety audit, which is a planner bug. The plan is not executed.
     #[error(

@@ -118,7 +118,7 @@ impl ReconcileRound<'_> {
             let cluster = &self.desired.identity.name;
             let action = plan.action.as_ref().map_or("no action".to_owned(), Action::to_string);
             let plan = format!("{action} (rule: {})", plan.rule.unwrap_or("none"));
-            error!(cluster, %finding, plan, "planner bug: the safety audit rejected the plan");
+            error!(cluster, %finding, plan, "planner bug (please report): unsafe change skipped");
             return Err(ReconcileFailed::Unsound(finding));
         }
         Ok(self.executor().execute_tasks(&plan.tasks, observed).await?)

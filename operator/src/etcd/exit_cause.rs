@@ -89,11 +89,12 @@ impl fmt::Display for ExitCause {
             Self::DatabaseCorrupt => "its database is corrupt",
             Self::NoConfiguration => "its configuration file was missing",
             Self::Fenced => {
-                "it is stopped because it is listed in the annotation etcd.etcd.io/fenced"
+                "it is stopped because it is listed in the annotation etcd.etcd.io/fenced, which \
+                 makes its container exit at every start"
             }
             Self::DiskFull => {
-                "its volume is full, its data is there, and nothing has been lost. To give the \
-                 member more space, raise spec.storage.size"
+                "it has run out of disk space. Although its volume is full, its data is there and \
+                 intact. To give the member more space, raise spec.storage.size"
             }
             Self::LeftBehind => {
                 "the cluster already runs a later minor release of etcd than this member. To fix \

@@ -28,14 +28,14 @@ pub enum EtcdCallError {
     LearnerNotReady,
     #[error("the member is already a voter")]
     NotALearner,
-    #[error("a member with this peer URL already exists")]
+    #[error("etcd already has a member with the same peer URL")]
     PeerUrlExists,
     /// The member to remove or promote does not exist.
     #[error("the member is not in etcd's member list")]
     MemberNotFound,
     /// The called member is shutting down. A leader that is asked to remove itself returns this error even though the
     /// removal succeeded.
-    #[error("the member that received the request is shutting down")]
+    #[error("the etcd member that handled the request is shutting down")]
     Stopped,
     #[error("the revision has been compacted")]
     Compacted,
@@ -45,11 +45,11 @@ pub enum EtcdCallError {
     WantsLogin,
     /// The call timed out, there is no leader, or the leader changed. The request may or may not have been applied.
     #[error(
-        "etcd had no stable leader or did not answer within {0:?}. The outcome of the request is \
-         unknown"
+        "etcd had no stable leader or did not answer within {0:?}, so the request may or may not \
+         have taken effect"
     )]
     Undecided(Duration),
-    #[error("the member cannot be reached")]
+    #[error("the operator's connection to etcd failed")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// etcd's response exceeds one of the operator's own size limits. The string says which.
     #[error("{0}")]

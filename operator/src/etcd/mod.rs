@@ -408,10 +408,18 @@ fn check_member_list_size(members: &[etcd_client::Member]) -> Result<(), EtcdCal
     if members.len() <= MAX_LISTED_MEMBERS && !members.iter().any(is_too_large) {
         return Ok(());
     }
-    let message = format!(
-        "the member list exceeds the operator's limit of {MAX_LISTED_MEMBERS} members, each with \
-         at most {MAX_URLS_PER_MEMBER} URLs and {MAX_MEMBER_ENTRY_BYTES} bytes"
-    );
+    let message = if members.len() > MAX_LISTED_MEMBERS {
+        format!(
+            "etcd lists {} members, which exceeds the operator's limit of {MAX_LISTED_MEMBERS}",
+            members.len()
+        )
+    } else {
+        format!(
+            "an entry in etcd's member list exceeds the operator's limit. A member may have at \
+             most {MAX_URLS_PER_MEMBER} URLs, and its name and URLs together may take at most \
+             {MAX_MEMBER_ENTRY_BYTES} bytes"
+        )
+    };
     Err(EtcdCallError::ResponseTooLarge(message))
 }
 

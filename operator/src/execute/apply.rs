@@ -173,7 +173,9 @@ impl Executor<'_> {
             // On a slow API server, the writes above take seconds.
             if self.is_shutdown_unsafe(plan, observed).await {
                 tracing::debug!(
-                    "not stopping the members, because a PVC was deleted or cannot be read"
+                    cluster = desired.identity.name,
+                    "not scaling the StatefulSet to 0 yet. A member's PVC was deleted or cannot be \
+                     read, so stopping its pod could lose data"
                 );
                 return refused.map_or(Ok(false), Err);
             }

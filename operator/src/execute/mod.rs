@@ -251,7 +251,7 @@ impl Executor<'_> {
             }
             _ => true,
         };
-        let mut last = "no voter is responding".to_owned();
+        let mut last = "no suitable voter is responding".to_owned();
         let voters = observed.responding_voter_endpoints().into_iter();
         for (endpoint, _) in voters.filter(|(_, report)| is_eligible(report.member_id)) {
             match self.connections.connect(self.backend.etcd.as_ref(), endpoint).await {
@@ -262,11 +262,14 @@ impl Executor<'_> {
                     return Ok(client);
                 }
                 Ok(_) => {
-                    last = "an external member (not run by this operator) returned an unexpected \
-                        member list, or none"
+                    last = "the operator found no voter that it can use. An external member (not \
+                        run by this operator) did not confirm the expected member list, so its URL \
+                        may lead to another cluster"
                         .to_owned();
                 }
-                Err(why) => last = why,
+                Err(why) => {
+                    last = format!("the operator cannot connect to a suitable voter: {why}")
+                }
             }
         }
         Err(DeferReason::NobodyToAsk(last))

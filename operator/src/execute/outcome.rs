@@ -33,8 +33,8 @@ pub enum DeferReason {
     /// This operator no longer holds the leader election Lease.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
-    /// No voter is reachable.
-    #[error("the operator cannot send the request to any member. Reason: {0}")]
+    /// No suitable voter is reachable. The string says why.
+    #[error("{0}")]
     NobodyToAsk(String),
     /// The StorageClass or the API server rejected the volume expansion.
     #[error(
@@ -45,15 +45,15 @@ pub enum DeferReason {
     VolumeNotGrown(String),
     /// The volume is unreachable, but there is no proof that its node is permanently gone.
     #[error(
-        "no node can mount the volume now. The volume's node or zone may still come back. If you \
-         know that the volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl \
-         delete pod {pod}` to replace the member"
+        "the volume may become usable again if its node or zone comes back. If you know that the \
+         volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \
+         {pod}` to replace the member"
     )]
     Unproven { claim: String, pod: String },
     /// The member's node is cordoned, so a replacement pod might be unschedulable.
     #[error(
-        "node {0} is cordoned. A replacement pod might not be scheduled, so the member keeps \
-         running until the node is uncordoned or drained"
+        "the pod's node {0} is cordoned, and a new pod might find no other node to run on. The \
+         member keeps running for now. To proceed, uncordon the node, or drain it to evict the pod"
     )]
     NodeClosed(String),
     /// The PodDisruptionBudget currently allows no eviction.

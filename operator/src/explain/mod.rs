@@ -335,11 +335,12 @@ fn collect_explanation_notes(desired: &Desired, observed: &Observed, plan: &Plan
     }
     let preconditions = plan.action.iter().flat_map(|action| action.preconditions(observed));
     let checks: Vec<String> = preconditions.map(|it| it.to_string()).collect();
-    if !checks.is_empty() {
+    if let Some(action) = plan.action.as_ref().filter(|_| !checks.is_empty()) {
+        let step = action.describe(&desired.identity);
         notes.push(format!(
-            "before taking the next step, the operator confirms that {}. This command does not \
-             run that check",
-            checks.join(", and that ")
+            "the next step is to {step}. The operator postpones this step unless the following \
+             preconditions hold, which were not checked for this output: {}",
+            checks.join("; ")
         ));
     }
     notes
@@ -368,8 +369,8 @@ fn describe_skipped_checks(
         ),
         (
             lacks_certificates(desired),
-            "the cluster has no certificates yet. If they do not appear soon, see the \
-             EtcdCluster's status conditions for the cause",
+            "if the cluster's certificates are not issued soon, see the EtcdCluster's status \
+             conditions for the cause",
         ),
     ];
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note))

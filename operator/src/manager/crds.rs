@@ -119,9 +119,9 @@ impl CrdMonitor {
     async fn repair_crd(&self, kube: &Client, name: &str, found: CrdState) -> Option<CrdProblem> {
         let problem = match found {
             CrdState::Missing if self.has_checked => format!(
-                "the CustomResourceDefinition {name} was deleted, which also deletes all \
-                 resources of that kind. A cluster's volumes are kept if its retentionPolicy is \
-                 Retain"
+                "the CustomResourceDefinition {name} was deleted while the operator was running. \
+                 Kubernetes deleted all resources of that kind with it, so you must recreate those \
+                 that you need. A cluster's volumes are kept if its retentionPolicy is Retain"
             ),
             CrdState::Missing => format!("the CustomResourceDefinition {name} was not found"),
             _ => format!(
@@ -146,7 +146,8 @@ impl CrdMonitor {
             ),
             Err(error) => {
                 format!(
-                    "{problem}. The operator failed to install the CRD: {}",
+                    "{problem}. The operator failed to install the CRD, and will keep trying. \
+                     Cause: {}",
                     error_chain_to_string(&error)
                 )
             }

@@ -104,8 +104,10 @@ impl FleetRollout {
                 warn!(
                     namespace,
                     cluster,
-                    "an operator upgrade restarted a member of this cluster, and the member has \
-                     not recovered from its restart"
+                    ordinal = slot.restarted.as_ref().map(|it| it.ordinal),
+                    "a member got a new pod template after an operator upgrade, and has not \
+                     recovered from its restart. Such failures can halt the rollout to other \
+                     clusters. See this cluster's status for the cause"
                 );
             }
         }

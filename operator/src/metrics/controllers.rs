@@ -103,7 +103,8 @@ impl Collector for ControllerCollector {
             ),
             (
                 "unmanaged_clusters",
-                "Number of clusters that are waiting for an operator shard to take them over",
+                "Number of clusters that no shard (operator instance) has claimed, or that another \
+                 shard has yet to hand over to this one",
                 unmanaged as f64,
             ),
         ];

@@ -71,7 +71,7 @@ pub struct ClusterObjects {
 
 /// The caches will never sync because their watches have ended.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the operator's Kubernetes watches ended before its caches had synced")]
+#[error("the Kubernetes watches ended before their initial sync")]
 pub struct CachesClosed;
 
 /// The future returned by [`ObjectCaches::wait_until_synced`]. It fails when the operator is shutting down.

@@ -138,7 +138,7 @@ impl ConnectionPool {
         dial: &dyn Dial,
         pod: &PodView,
     ) -> Result<MemberClient, String> {
-        let address = pod.ip.as_deref().ok_or("the pod has no IP address yet")?;
+        let address = pod.ip.as_deref().ok_or("the member's pod has no IP address yet")?;
         if let Some(client) = self.pooled_client(pod, address) {
             return Ok(client);
         }

@@ -504,7 +504,11 @@ impl Observed {
             let in_the_way = unowned.find(|it| it.kind == "Pod" && it.name.ends_with(&suffix));
             return match (in_the_way, self.refused_pods.get(&ordinal)) {
                 (Some(it), _) => {
-                    format!("a pod named {} already exists and belongs to {}", it.name, it.owner)
+                    format!(
+                        "its own pod cannot be created, because a pod named {} already exists and \
+                         belongs to {}",
+                        it.name, it.owner
+                    )
                 }
                 (None, Some(why)) => format!("Kubernetes rejected its pod: {why}"),
                 (None, None) => "it has no pod".to_owned(),
@@ -561,7 +565,11 @@ impl Observed {
         match answers.next() {
             None => "it advertises no client URL".to_owned(),
             Some((url, Some(Err(why)))) => format!("{url}: {why}"),
-            Some((url, Some(Ok(_)))) => format!("{url} is served by a different member"),
+            Some((url, Some(Ok(report)))) => format!(
+                "its client URL {url} is served by a different member, with ID {:x} instead of \
+                 {:x}",
+                report.member_id, member.id
+            ),
             Some((url, None)) => format!("{url} has not been queried yet"),
         }
     }

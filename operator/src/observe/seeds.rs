@@ -62,8 +62,9 @@ fn seed_pod_view(pod: &Pod) -> SeedPodView {
     let inputs = pod.annotations().get(SEED_INPUTS_ANNOTATION).cloned();
     let stripped = || {
         format!(
-            "the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an admission \
-             policy. Exempt the volume initialization pods (named *-seed) from that policy"
+            "this pod initializes a member's volume, but the operator cannot use the result \
+             because the pod's annotation {SEED_INPUTS_ANNOTATION} was removed, probably by an \
+             admission policy. Exempt the pods named *-seed from that policy"
         )
     };
     let deleted = pod.metadata.deletion_timestamp.as_ref().map(|it| it.0);

@@ -82,11 +82,12 @@ impl OtherOperatorResources {
             ),
             Self::Volumes(claims) => format!(
                 "EtcdCluster {name} has PVCs created by another operator ({}), which are left \
-                 unchanged. To keep using them, start that operator again. To migrate, {way}. To \
-                 ignore the PVCs and start empty: `kubectl annotate etcdcluster {name} -n \
-                 {namespace} --overwrite {START_EMPTY_ANNOTATION}={}`",
+                 unchanged. You have three options. (1) To keep using them, start that operator \
+                 again. (2) To migrate, {way}. (3) To start empty and ignore the PVCs with the \
+                 name prefix {prefix}, run `kubectl annotate etcdcluster {name} -n {namespace} \
+                 --overwrite {START_EMPTY_ANNOTATION}={prefix}`",
                 claims.join(", "),
-                Self::claim_prefix(name)
+                prefix = Self::claim_prefix(name)
             ),
         }
     }

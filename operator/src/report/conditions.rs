@@ -15,7 +15,7 @@ use crate::{
     },
     backup,
     error::abbreviate,
-    etcd::{MemberStatusResponse, exit_cause::ExitCause},
+    etcd::{EtcdCallError, MemberStatusResponse, exit_cause::ExitCause},
     execute::{ActionOutcome, DeferReason},
     k8s::quantity,
     observe::{CorruptionVerdict, Observed, PodView},
@@ -49,7 +49,8 @@ pub(super) fn compute_conditions(
         None if is_running && plan::are_volumes_expanding(desired, observed) => {
             let is_held = matches!(plan.on_hold, Some(Action::GrowVolume { .. }));
             let message = if is_held {
-                "the cluster is paused, so the volumes are not being resized"
+                "the cluster is paused, so a pending volume resize is on hold: see the condition \
+                 Progressing"
             } else {
                 "volumes are being resized"
             };
@@ -57,8 +58,8 @@ pub(super) fn compute_conditions(
         }
         None => match &plan.waiting {
             Some(waiting @ Waiting::OthersStay { .. }) => {
-                let message = "removing the external members needs your approval: see the condition \
-                     Progressing";
+                let message = "the cluster still has external members (not run by this operator), \
+                    and removing them needs your approval: see the condition Progressing";
                 new_condition(READY, false, waiting.reason(), message)
             }
             // A script that waits for Ready must not restart its clients just before all members stop.
@@ -145,10 +146,13 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
         (Some(why), Some(_)) => valid(
             false,
             "Refused",
-            format!("members keep using their current certificate. Reason: {why}"),
+            format!(
+                "the TLS setup cannot be updated, so members keep using their current certificate. \
+                 Reason: {why}"
+            ),
         ),
         (None, _) => {
-            let message = "members serve the desired certificate";
+            let message = "the members' certificates are valid";
             let message = [Some(message), state.note.as_deref()].into_iter().flatten();
             valid(true, "Valid", message.collect::<Vec<_>>().join(". Note: "))
         }
@@ -162,7 +166,10 @@ fn certificates_condition(state: &CertificatesState, now: Timestamp) -> Conditio
 pub(super) fn ready_condition(phase: Phase, available: bool) -> Condition {
     let message = match phase {
         Phase::Running if available => "the cluster matches its spec",
-        Phase::Running => "the cluster is not serving requests",
+        Phase::Running => {
+            "the cluster has been set up, but is not serving requests now: see the condition \
+             Available"
+        }
         Phase::Stopped => "the cluster is scaled to 0",
         Phase::Creating => "the cluster is being created",
         Phase::Scaling => "members are being added or removed",
@@ -188,14 +195,27 @@ fn paused_or_restoring_message(
         || matches!(restore, Some(RestorePhase::Restoring | RestorePhase::Completed));
     let is_reverting = matches!(restore, Some(RestorePhase::Reverting));
     Some(match (phase, desired.paused) {
-        (Phase::Creating, false) if is_reverting => "the restore is being reverted",
+        (Phase::Creating, false) if is_reverting => {
+            "a restore from a backup was cancelled, and the cluster is returning to its previous \
+             data"
+        }
         (Phase::Creating, false) if is_restoring => "the cluster is being restored from a backup",
         (Phase::Creating, true) if is_restoring => {
-            "the cluster is paused, so the restore is on hold"
+            "the cluster is paused, so restoring it from a backup is on hold: see the condition \
+             Progressing"
         }
-        (Phase::Creating, true) => "the cluster is paused, so no members are being created",
-        (Phase::Scaling, true) => "the cluster is paused, so no members are being added or removed",
-        (Phase::Upgrading, true) => "the cluster is paused, so no members are being restarted",
+        (Phase::Creating, true) => {
+            "the cluster is paused, so creating its members is on hold: see the condition \
+             Progressing"
+        }
+        (Phase::Scaling, true) => {
+            "the cluster is paused, so a pending change to its membership is on hold: see the \
+             condition Progressing"
+        }
+        (Phase::Upgrading, true) => {
+            "the cluster is paused, so a pending rolling restart is on hold: see the condition \
+             Progressing"
+        }
         (Phase::Running, true) if plan.on_hold.is_some() => {
             "the cluster is paused, so a change is on hold: see the condition Progressing"
         }
@@ -232,8 +252,9 @@ fn available_condition(
             let endpoints = observed.status.members.iter().flat_map(|it| it.endpoints.clone());
             let endpoints = endpoints.collect::<Vec<_>>().join(", ");
             let message = format!(
-                "spec.size is 0, and this operator's members have left the cluster. Clients can \
-                 reach the remaining external members at {endpoints}"
+                "spec.size is 0, so the members that this operator ran have left the etcd cluster. \
+                 Only external members (not run by this operator) remain. Clients can reach them \
+                 at {endpoints}"
             );
             return new_condition(AVAILABLE, false, REASON_MOVED_OUT, message);
         }
@@ -249,11 +270,14 @@ fn available_condition(
     let (voters, healthy) = external_members::managed_voter_counts(desired, observed, gate);
     if external_members::has_external_voters(desired, observed) && healthy == 0 {
         let why = if voters == 0 {
-            "no managed member is a voter"
+            "none of this operator's members is a voter"
         } else {
-            "no managed voter is healthy"
+            "none of this operator's voters is healthy"
         };
-        let message = format!("only the external members serve requests, because {why}");
+        let message = format!(
+            "only the external members (not run by this operator) serve requests, because {why}. \
+             For the next step, see the condition Progressing"
+        );
         return new_condition(AVAILABLE, false, REASON_JOINING, message);
     }
     // The membership is known because a majority has just confirmed a read.
@@ -307,19 +331,22 @@ fn nospace_alarm_message(desired: &Desired, observed: &Observed) -> Option<Strin
     let advice = desired.defaults.advice_for_raising_quota();
     let rest = match desired.defragmentation {
         Defragmentation::Automatic if desired.version.is_defragmentation_safe() => {
-            "the operator defragments members and disarms the alarm"
+            "The operator then defragments the members and disarms the NOSPACE alarm"
         }
         Defragmentation::Automatic => {
-            "upgrade to the latest etcd patch release. The operator defragments only after that \
-             upgrade, because defragmentation may lose data on the current version"
+            "Only defragmentation releases the compacted space, but it may lose data on this etcd \
+             version. Upgrade to the latest etcd patch release, so that the operator can \
+             defragment safely"
         }
         Defragmentation::Disabled => {
-            "defragment each member, after which the operator disarms the alarm"
+            "Then release the compacted space by running etcdctl defrag on each member. Once there \
+             is room, the operator disarms the NOSPACE alarm"
         }
     };
     Some(format!(
-        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. To allow \
-         more data, {advice}. To free space instead, delete keys and run `{COMPACT_COMMAND}`. Then {rest}"
+        "the database of {member} has reached its quota of {quota} MiB, and etcd rejects writes. \
+         To allow more data, {advice}. To free space instead, delete keys and compact the history \
+         with `{COMPACT_COMMAND}` (copy it as is). {rest}"
     ))
 }
 
@@ -334,11 +361,7 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
     let busy = |reason: &str, message: String| new_condition(PROGRESSING, true, reason, message);
     match (outcome, &plan.waiting) {
         (ActionOutcome::NotNow { action, why }, _) => {
-            let step = action.describe(identity);
-            busy(
-                why.label(),
-                format!("the next step is to {step}. This step must wait, because {why}"),
-            )
+            busy(why.label(), deferred_step_message(&action.describe(identity), why))
         }
         (ActionOutcome::Done(action), _) => {
             busy(action.event_reason(), action.describe_finished(identity))
@@ -348,6 +371,20 @@ fn progressing_condition(desired: &Desired, plan: &Plan, outcome: &ActionOutcome
             Some(it) => busy(it.event_reason(), format!("about to {}", it.describe(identity))),
             None => new_condition(PROGRESSING, false, "UpToDate", "the cluster matches its spec"),
         },
+    }
+}
+
+fn deferred_step_message(step: &str, why: &DeferReason) -> String {
+    match why {
+        DeferReason::Etcd(EtcdCallError::WantsLogin) => format!(
+            "the next step is to {step}. This step must wait, because {why}. To let the operator \
+             proceed, disable authentication temporarily (etcdctl auth disable)"
+        ),
+        DeferReason::Etcd(_) => format!(
+            "the next step is to {step}. The last request to etcd for this step ended in an error: \
+             {why}. The operator retries if the step is still needed"
+        ),
+        _ => format!("the next step is to {step}. This step must wait, because {why}"),
     }
 }
 
@@ -379,8 +416,8 @@ fn degraded_condition(
             return condition_from_waiting(DEGRADED, true, &Waiting::SpecRefused { why });
         }
         let message = match desired.deleting {
-            true => "the cluster is being deleted, so no member is expected to run",
-            false => "the cluster is scaled to 0, so no member is expected to run",
+            true => "the cluster is being deleted, so stopped members are not a fault",
+            false => "the cluster is scaled to 0, so stopped members are not a fault",
         };
         return new_condition(DEGRADED, false, "UpToDate", message);
     }
@@ -457,7 +494,12 @@ fn degraded_during_bootstrap(observed: &Observed, plan: &Plan, now: Timestamp) -
             && observed.claims.values().any(|it| it.first_seed.is_some() && is_old(it.created));
     match plan.waiting.as_ref().filter(|it| it.is_fault() || is_stuck) {
         Some(waiting) => condition_from_waiting(DEGRADED, true, waiting),
-        None => new_condition(DEGRADED, false, "Starting", "the initial members are starting"),
+        None => new_condition(
+            DEGRADED,
+            false,
+            "Starting",
+            "the initial members are starting, which is normal for a new cluster",
+        ),
     }
 }
 
@@ -470,10 +512,10 @@ fn is_corrupt_member_unknown(observed: &Observed) -> bool {
 
 /// The message for members whose data differs, when no majority shows which one is corrupt. Any member may have the
 /// correct data, so the user must delete none.
-const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. Any copy \
-    may be the correct one, so do not delete any member. Once all respond, the operator replaces \
-    those that differ from the majority. If this condition persists, follow the steps in \
-    `kubectl etcd manual DataCorrupt`";
+const CORRUPTION_MESSAGE: &str = "etcd rejects writes because the members' data differs. The \
+    operator cannot tell yet which copy is correct, so do not delete any member. Once every member \
+    responds and a majority agrees, the operator replaces the others. If this condition persists, \
+    follow the steps in `kubectl etcd manual DataCorrupt`";
 
 /// Whether the cluster is being created and all its pods are younger than `MEMBER_START_TIMEOUT`. In that period it is
 /// normal that a majority responds while the remaining members are still starting.

@@ -83,10 +83,11 @@ fn in_progress_status(
             revision: Some(reached.revision),
             time: reached.time.map(|it| Time(truncate_to_seconds(it))),
             message: (!reached.skipped.is_empty()).then(|| {
-                let names = reached.skipped.join(", ");
+                let (names, revision) = (reached.skipped.join(", "), reached.revision);
                 format!(
-                    "the store has no snapshot of backup {names}, so the restore used an older \
-                     backup and replayed the later writes from the continuous backup"
+                    "the snapshot file of backup {names} is missing from the store. The restore \
+                     used an older backup instead, and replayed the later writes from the \
+                     continuous backup up to revision {revision}"
                 )
             }),
             ..restore

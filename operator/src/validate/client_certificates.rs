@@ -31,9 +31,9 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
         // The operator that started this rollout had read the EtcdUsers. Reverting it would start members with a
         // configuration that does not match their pods.
         None if set.is_some_and(|set| !pod_template_requires_client_certs(set)) => return,
-        None => "the change to spec.tls is on hold, because it could lock out EtcdUsers. The \
-             operator has not yet been able to list the EtcdUsers. If this message persists, \
-             install the CRDs and the ClusterRole of this operator release"
+        None => "the edited spec no longer requires client certificates, which EtcdUsers need to \
+            log in. The edit is on hold until the operator can list the EtcdUsers. If this message \
+            persists, install the CRDs and the ClusterRole of this operator release"
             .to_owned(),
         Some(users) => {
             let name = desired.identity.name.as_str();
@@ -51,8 +51,8 @@ pub(super) fn keep_client_certs_required(desired: &mut Desired, inputs: &Desired
             };
             let names = names.join(", ");
             format!(
-                "{noun} {names} {verb} by certificate only, so client certificates stay required \
-                 despite the change to spec.tls. To apply that change, first delete the {noun}"
+                "the edited spec no longer requires client certificates, but {noun} {names} {verb} \
+                 by certificate only. To apply the edit, first delete the {noun}"
             )
         }
     };
@@ -68,8 +68,9 @@ pub(super) fn keep_client_certs_for_operator_login(desired: &mut Desired, cluste
     if !authenticates || desired.tls.as_ref().is_some_and(|it| it.client_certificates) {
         return;
     }
-    let why = "etcd authentication is enabled, and the operator logs in with a certificate. Run `etcdctl \
-        auth disable` before turning off TLS or client certificates in spec.tls";
+    let why = "the spec turns off TLS or client certificates, but the operator needs its \
+        certificate to log in while etcd authentication is enabled. To apply the spec, first run \
+        `etcdctl auth disable`";
     let tls = desired.tls.get_or_insert_with(optional_tls_settings);
     (tls.client_certificates, tls.kept) = (true, Some(why.to_owned()));
 }

@@ -79,8 +79,8 @@ pub(crate) fn resolve_valid_spec<'a>(
     let mut earlier = with_current_backup_encryption(&cluster.spec, &earlier).unwrap_or(earlier);
     let but = match suspend_unencrypted_backups(&cluster.spec, &mut earlier.spec) {
         true => {
-            ". Until then, backups are suspended. The new spec asks for encrypted backups, but \
-             the last valid spec would store them unencrypted"
+            ". As an exception, backups are suspended, because the new spec asks for encryption \
+             and the last valid spec would store them unencrypted"
         }
         false => "",
     };
@@ -243,14 +243,15 @@ pub(crate) fn was_pruned_by_old_crd(cluster: &EtcdCluster) -> bool {
 fn pruned_fields_message(lost: &[String]) -> String {
     let fields: Vec<String> = lost.iter().map(|field| format!("spec.{field}")).collect();
     let off = if lost.iter().any(|it| it == "tls") {
-        ". If you meant to turn TLS off, write `tls: {mode: Disabled}`"
+        ". In this state, omitting spec.tls does not turn TLS off. To do that, write `tls: {mode: \
+         Disabled}`"
     } else {
         ""
     };
     format!(
-        "the API server dropped {} from the spec, because an older CRD was installed. The \
-         cluster keeps the previous settings. Install the current CRD, then add the pruned \
-         fields to the spec again{off}",
+        "the API server dropped {} from the spec, because an older CRD was installed. For now, the \
+         operator uses its own copy of the previous settings. Install the current CRD, then add \
+         the dropped fields to the spec again{off}",
         fields.join(" and ")
     )
 }

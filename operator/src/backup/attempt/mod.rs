@@ -96,8 +96,9 @@ pub fn next_backup_step(seen: &ObservedBackup<'_>, now: Timestamp) -> BackupStep
         let name = &seen.backup.spec.cluster_ref.name;
         let why = format!(
             "this backup can no longer be taken, because the data of EtcdCluster {name} was \
-             replaced while the backup was pending. After a restore, look for the old data in the \
-             EtcdBackup with the annotation etcd.etcd.io/before-restore"
+             replaced while the backup was pending. If a restore replaced the data, look for the \
+             old data in the safety backup, a separate EtcdBackup with the annotation \
+             etcd.etcd.io/before-restore"
         );
         let status = status.with_wait_reason(BackupWaitReason::NotStarted, why);
         return failed_backup_step(seen, status);
@@ -218,8 +219,9 @@ fn handle_pod_success(
     let created = seen.backup.creation_timestamp().map(|it| it.0);
     let existed = created.is_some_and(|created| backup.time < created);
     let message = format!(
-        "the store already has a backup of this name, taken at {}. This EtcdBackup refers to that \
-         backup. To take a new backup, create an EtcdBackup with another name",
+        "no new snapshot was taken, because the store already has a backup of this name from {}. \
+         This EtcdBackup is complete and refers to that earlier data. To back up the current data, \
+         create an EtcdBackup with another name",
         backup.time
     );
     let completed = if existed { backup.time } else { now };

@@ -57,7 +57,9 @@ impl BackupPodSettings<'_> {
         } else if is_stuck
             && annotation(SETTINGS_HASH_ANNOTATION).is_some_and(|it| *it != self.hash())
         {
-            "the backup pod did not start, and its settings have changed since it was created"
+            "the backup pod could not start, and the operator discarded it because the \
+             EtcdCluster, the EtcdBackup or the operator image has changed since. Any further \
+             attempt uses the new settings"
         } else {
             return;
         };

@@ -140,7 +140,9 @@ impl BackupContext {
         let spare = self.retention_exemption_args(cluster, &identity).await?;
         let backups = self.namespaced_api(&identity.namespace);
         let preflight = arguments::restore_preflight_args(backup, &backups).await;
-        let preflight = preflight.map_err(wrap_kube_error("read the EtcdBackup to restore"))?;
+        let preflight = preflight.map_err(wrap_kube_error(
+            "read the source EtcdBackup of the restore that is waiting for this safety backup",
+        ))?;
         let members = cluster.status.iter().flat_map(|it| &it.members);
         let size = members.filter_map(|it| it.db_size).max();
         let source = BackupPodInputs {

@@ -47,7 +47,10 @@ impl CertificateReconciler<'_> {
         name: &str,
     ) -> Result<Result<ExternalCertificate, String>, CertificateError> {
         let Some(secret) = find_by_name(&self.namespaced_api::<Secret>(), name).await? else {
-            return Ok(Err(format!("Secret {name} does not exist")));
+            return Ok(Err(format!(
+                "Secret {name} does not exist. Create it in this namespace, or correct \
+                 spec.tls.secretRef"
+            )));
         };
         Ok(self.validate_certificate_secret(name, &secret))
     }

@@ -21,9 +21,10 @@ pub(super) const JOIN_SECRET_NEEDS_TLS_MESSAGE: &str = "spec.bootstrap.join.secr
     spec.tls to be set. Add `tls: {}` to the spec, or `tls: {mode: Preferred}` if some clients \
     connect without TLS";
 
-const ROTATION_POSTPONED_MESSAGE: &str = "the CA rotation waits until the external members (not \
-    run by this operator) are removed. They may not trust the new CAs. Remove those members \
-    within 120 days after the rotation began, or the peer certificates may expire";
+const ROTATION_POSTPONED_MESSAGE: &str = "the cluster's CAs are due to be replaced, but the CA \
+    rotation waits until you remove the external members (not run by this operator), because those \
+    members may not trust the new CAs. Remove them within 120 days of when this wait began, or the \
+    peer certificates may expire";
 
 /// The EtcdCluster settings that determine how the operator uses the Secret in `spec.bootstrap.join.secretRef`.
 #[derive(Clone, Copy, Hash)]
@@ -122,10 +123,10 @@ impl<'a> JoinSettings<'a> {
         if self.external_members_need_our_peer_ca(Some(joined)) && !state.useless.is_empty() {
             certificates.external.may_reject_restarted_members = true;
             state.trouble = Some(format!(
-                "the cluster's CAs were lost, and the external members may not trust the new peer \
-                 CA. Add peer.crt from Secret {ca_secret} to each external member's \
-                 --peer-trusted-ca-file, and restart those members. Then delete this cluster's \
-                 member pods one at a time"
+                "the cluster's CAs were lost, so the operator created new ones, which the external \
+                 members (not run by this operator) may not trust. Add peer.crt from Secret \
+                 {ca_secret} to each external member's --peer-trusted-ca-file, and restart those \
+                 members. Then delete this cluster's member pods one at a time"
             ));
         }
     }
@@ -161,10 +162,10 @@ impl<'a> JoinSettings<'a> {
         let names = credentials.client_ca_names().join(" or ");
         (self.trusts_clients.is_none() && !names.is_empty()).then(|| {
             format!(
-                "any certificate signed by {names} is accepted as a client certificate. That CA \
-                 comes from the etcd cluster in spec.bootstrap.join. Once clients have new \
-                 certificates, set spec.tls.trustJoinedCAForClients to false. To keep trusting \
-                 that CA and silence this note, set the field to true"
+                "the old client CA of the cluster in spec.bootstrap.join is still trusted, so any \
+                 certificate signed by {names} grants client access. Once all clients use \
+                 certificates issued by the operator, set spec.tls.trustJoinedCAForClients to \
+                 false. If you want to keep the old CA, set the field to true to silence this note"
             )
         })
     }
@@ -201,10 +202,10 @@ impl CertificateReconciler<'_> {
         };
         if active.is_none() && !join.is_membership_unknown && join.lacks_peer_cas(&next) {
             return Err(CertificateError::Refused(format!(
-                "Secret {} is missing or damaged. The operator does not recreate it, because new \
-                 peer certificates would not work with the external members. Restore the Secret, \
-                 or provide the original credentials (including peer-ca.crt) again through \
-                 spec.bootstrap.join.secretRef",
+                "Secret {} is missing or damaged. To recreate it, the operator needs the peer CA \
+                 of the etcd cluster that it joined. Restore the Secret, or put the credentials \
+                 that you used for the join (including peer-ca.crt) into the Secret that \
+                 spec.bootstrap.join.secretRef names",
                 self.desired.identity.tls_secret_name()
             )));
         }

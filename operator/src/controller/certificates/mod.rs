@@ -388,9 +388,10 @@ impl CertificateReconciler<'_> {
             let date = target.signers.clients.legacy_ca_rotation_time()?.strftime("%F");
             let secret = self.desired.identity.ca_secret_name();
             return Some(format!(
-                "many Java clients do not support the key type of the cluster's CA. The CA will \
-                 be replaced on {date}. To replace it now, delete Secret {secret}. After the \
-                 replacement, applications cannot connect until they reload their client Secret"
+                "the cluster's CA has an Ed25519 key, which many Java clients do not support. The \
+                 operator will switch to a Java-compatible CA on {date}. To switch now, delete \
+                 Secret {secret}. After the switch, applications cannot connect until they reload \
+                 their client Secret"
             ));
         };
         let mut joined = target.joined.iter().flat_map(|it| &it.clients);
@@ -402,15 +403,16 @@ impl CertificateReconciler<'_> {
         let signer = own.issuer_name().unwrap_or_default();
         Some(if are_accepted {
             format!(
-                "any certificate signed by {signer} is accepted as a client certificate. Set \
-                 spec.tls.trustIssuerForClients to true to keep accepting these certificates, or \
-                 to false to reject them"
+                "any certificate signed by {signer}, the issuer of the server certificate, is \
+                 accepted as a client certificate. If you intend that, set \
+                 spec.tls.trustIssuerForClients to true to silence this note. Otherwise set the \
+                 field to false"
             )
         } else {
             format!(
-                "client certificates signed by {signer} are rejected, even if an earlier cluster \
-                 of this name accepted them. Set spec.tls.trustIssuerForClients to true to accept \
-                 them, or to false to keep rejecting them"
+                "client certificates signed by {signer}, the issuer of the server certificate, are \
+                 rejected by default. To accept them, set spec.tls.trustIssuerForClients to true. \
+                 To keep rejecting them and silence this note, set the field to false"
             )
         })
     }

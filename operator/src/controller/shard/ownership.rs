@@ -38,8 +38,9 @@ pub(in crate::controller) async fn reconcile_ownership(
             namespace,
             cluster = name,
             lease,
-            "this operator does not manage the cluster. Make sure that the cluster matches the \
-             label selectors of a running operator shard"
+            "this operator does not manage the cluster, because its --cluster-selector or \
+             --namespace-selector does not match. No other shard (operator instance) has claimed \
+             the cluster. Make sure that another running operator selects it"
         );
     }
     match ownership {

@@ -89,8 +89,8 @@ async fn take_over_from_shard(lease: &str, context: &ReconcileContext) {
     tokio::select! {
         biased;
         lost = elector.renew_until_lost(&mut held) => debug!(lease, reason = %lost, "failed to \
-            take over clusters from a stopped operator shard, because this operator lost its hold \
-            on that shard's Lease. Retrying later"),
+            take over clusters from a stopped shard (another operator instance). The takeover \
+            needs that shard's Lease, which this operator acquired but then lost. Retrying later"),
         () = claim_clusters(shard, lease, &kube) => elector.release(held).await,
     }
 }
@@ -104,9 +104,10 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
                 namespace,
                 cluster,
                 lease,
-                "cannot take over the cluster, because another operator shard has not released it. \
-                 Check that the shards' selectors do not overlap, and that this operator has \
-                 permission to update the other shard's Lease"
+                "cannot take over the cluster yet: it matches this operator's selectors, but \
+                 another shard (operator instance) has not released it. If that shard is running, \
+                 make sure that its selectors no longer match the cluster. If that shard is \
+                 stopped, this operator needs permission to update its Lease"
             );
         }
         sleep(TAKEOVER_POLL_INTERVAL).await;

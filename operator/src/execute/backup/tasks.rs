@@ -92,7 +92,12 @@ impl Executor<'_> {
                 Err(error) => {
                     let (cluster, why) =
                         (&self.desired.identity.name, error_chain_to_string(&error));
-                    warn!(cluster, %task, error = why, "task failed and will be retried");
+                    warn!(
+                        cluster,
+                        task = task.to_string(),
+                        error = why,
+                        "task failed and will be retried"
+                    );
                     let what = match task {
                         Task::BackUp { .. } => "create an EtcdBackup".to_owned(),
                         Task::Follow { pod } => format!("create pod {pod}"),

@@ -25,9 +25,9 @@ enum DrillHashComparison {
     Unknown(String),
 }
 
-const DRILL_PASSED_MESSAGE: &str = "the backup was restored and etcd started";
-const HISTORY_COMPACTED_MESSAGE: &str = "the backup was restored and etcd started. However, the \
-    restored keys could not be verified, because etcd's history was compacted during the backup";
+const DRILL_PASSED_MESSAGE: &str = "The restore itself worked, and etcd started";
+const HISTORY_COMPACTED_MESSAGE: &str = "the restored keys could not be verified, because etcd's \
+    history was compacted during the backup. The restore itself worked, and etcd started";
 
 impl Executor<'_> {
     /// Compares the data restored by a drill (restore test) with `backup`, and returns the drill's new status. Returns
@@ -79,8 +79,8 @@ impl Executor<'_> {
         let status = found.map_err(|error| error_chain_to_string(&error))?.and_then(|it| it.status);
         let Some((revision, hash)) = status.as_ref().and_then(|it| it.revision.zip(it.hash)) else {
             return Ok(DrillHashComparison::Unknown(format!(
-                "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified, \
-                 because EtcdBackup {backup} was deleted or has no hash to compare them with"
+                "the restored keys could not be verified, because the EtcdBackup object {backup} \
+                 records no hash of the keys or no longer exists. {DRILL_PASSED_MESSAGE}"
             )));
         };
         let (pod, _) = *observed.responding_voters().first().ok_or("no voter is responding")?;
@@ -94,8 +94,9 @@ impl Executor<'_> {
             }
             Err(EtcdCallError::Undecided(after)) => {
                 let why = format!(
-                    "{DRILL_PASSED_MESSAGE}. However, the restored keys could not be verified. \
-                     etcd had no stable leader, or took longer than {after:?} to hash the keys"
+                    "the restored keys could not be verified, because the restored etcd had no \
+                     stable leader or took longer than {after:?} to hash them. \
+                     {DRILL_PASSED_MESSAGE}"
                 );
                 return Ok(DrillHashComparison::Unknown(why));
             }

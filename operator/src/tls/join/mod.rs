@@ -66,7 +66,10 @@ pub(crate) enum InvalidJoinSecret {
     Empty,
     #[error("has {has} but no {lacks}. Add the missing key")]
     Incomplete { has: &'static str, lacks: &'static str },
-    #[error("has a {0} that is not a PEM certificate bundle")]
+    #[error(
+        "has a {0} that is not a PEM certificate bundle. Store only PEM-encoded certificates under \
+         that key"
+    )]
     NotABundle(&'static str),
     #[error(
         "has a {0} with more than 16 certificates or more than 64 KiB of data. Keep only the \
@@ -74,9 +77,9 @@ pub(crate) enum InvalidJoinSecret {
     )]
     BundleTooLarge(&'static str),
     #[error(
-        "has a tls.crt that no CA in ca.crt has signed. The new members would reject the \
-         existing clients. Append the CA that signed tls.crt to ca.crt. If you are joining \
-         another EtcdCluster, copy client-ca.crt from that cluster's TLS Secret"
+        "has a tls.crt that no CA in ca.crt has signed. The new members need the signing CA to \
+         accept the existing clients, so append that CA to ca.crt. If you are joining another \
+         EtcdCluster, the CA to append is client-ca.crt in that cluster's TLS Secret"
     )]
     UnknownClientCa,
     #[error(

@@ -78,7 +78,7 @@ pub fn describe_permissions(spec: &EtcdUserSpec) -> String {
     };
     let all: Vec<String> = spec.permissions.iter().map(one).collect();
     if all.is_empty() {
-        "this user has no permissions".to_owned()
+        "this user has no permissions, because spec.permissions is empty".to_owned()
     } else {
         format!("this user may {}", all.join(", "))
     }
@@ -94,13 +94,13 @@ pub fn user_warnings(spec: &EtcdUserSpec, version: Option<EtcdVersion>) -> Vec<S
         version.and_then(|it| Some((it, it.version_fixing_watch_vulnerability()?)))
     {
         all.push(format!(
-            "A bug in etcd {version} lets this user watch keys that it has no permission to read. \
-             To fix this, set spec.version of the EtcdCluster to {better} or later"
+            "Warning: a bug in etcd {version} lets this user watch keys that it has no permission \
+             to read. To fix this, set spec.version of the EtcdCluster to {better} or later"
         ));
     }
-    let json = "Note: with authentication enabled, clients of etcd's JSON API (such as Patroni \
-        and APISIX) need a password. They must also use the certificate json.crt from the \
-        cluster's client Secret";
+    let json = "If you also have clients of etcd's JSON API (such as Patroni and APISIX), note \
+        that they cannot log in as an EtcdUser. They need an etcd user with a password, and the \
+        certificate json.crt from the cluster's client Secret";
     all.push(json.to_owned());
     all
 }
