@@ -284,7 +284,7 @@ impl Action {
 
     /// Describes the action after it has succeeded.
     pub(crate) fn describe_finished(&self, identity: &ClusterIdentity) -> String {
-        format!("the operator {}", to_past_tense(&self.describe(identity)))
+        format!("the operator finished this step: {}", self.describe(identity))
     }
 
     fn fmt_maintenance_action(&self, f: &mut dyn fmt::Write, member: &str) -> fmt::Result {
@@ -395,28 +395,5 @@ impl Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.write_description(f, &|ordinal: u32| ordinal.to_string(), ":")
-    }
-}
-
-/// Puts the verb that opens an action's description into the past tense.
-fn to_past_tense(description: &str) -> String {
-    let (verb, rest) = description.split_once(' ').unwrap_or((description, ""));
-    match verb {
-        "grow" => format!("grew {rest}"),
-        "keep" => format!("kept {rest}"),
-        _ => format!("{}ed {rest}", verb.strip_suffix('e').unwrap_or(verb)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::to_past_tense;
-
-    #[test]
-    fn a_finished_action_is_described_in_the_past_tense() {
-        assert_eq!(to_past_tense("add member 1 as learner"), "added member 1 as learner");
-        assert_eq!(to_past_tense("remove member 1"), "removed member 1");
-        assert_eq!(to_past_tense("grow the volume"), "grew the volume");
-        assert_eq!(to_past_tense("keep volume a"), "kept volume a");
     }
 }
