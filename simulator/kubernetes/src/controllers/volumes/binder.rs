@@ -228,7 +228,7 @@ fn claim_ref(claim: &Value) -> Value {
 
 fn bound_claim_key(volume: &Value) -> Option<ObjectKey> {
     let reference = volume["spec"]["claimRef"].as_object()?;
-    Some(ObjectKey::new(reference["namespace"].as_str()?, reference["name"].as_str()?))
+    Some(ObjectKey::new(reference.get("namespace")?.as_str()?, reference.get("name")?.as_str()?))
 }
 
 /// Binds a PVC to a volume, expands the volume if requested, and updates both statuses.
@@ -324,4 +324,19 @@ fn set_phase(cluster: &mut ControllerClient, volume: &Value, phase: &str) -> Api
     }
     changed["status"]["phase"] = phase.into();
     cluster.update_status(&PERSISTENT_VOLUMES, changed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_claim_ref_names_a_claim_only_with_both_namespace_and_name() {
+        let key = |reference: Value| bound_claim_key(&json!({"spec": {"claimRef": reference}}));
+        let complete = json!({"namespace": "shop", "name": "data"});
+        assert_eq!(key(complete), Some(ObjectKey::new("shop", "data")));
+        assert_eq!(key(json!({"name": "data"})), None);
+        assert_eq!(key(json!({"namespace": "shop"})), None);
+        assert_eq!(key(Value::Null), None);
+    }
 }
