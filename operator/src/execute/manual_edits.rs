@@ -225,7 +225,8 @@ fn collect_removed_paths(actual: &Value, kept: &Value, prefix: &str, removed: &m
     }
 }
 
-/// Returns the JSON merge patch (RFC 7386) from `from` to `to`, or `None` if they are equal. Lists are replaced whole.
+/// Returns the JSON merge patch (RFC 7386) that changes or removes the keys of `from` to match `to`, or `None` if the
+/// two are equal. Keys that exist only in `to` are ignored. Lists are replaced whole.
 fn diff_as_merge_patch(from: &Value, to: &Value) -> Option<Value> {
     match (from, to) {
         _ if from == to => None,
