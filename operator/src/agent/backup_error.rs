@@ -104,3 +104,28 @@ impl BackupError {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{api::legacy_messages::infer_backup_wait_reason, error::error_chain_to_string};
+
+    /// An older CRD prunes `status.reason`, so the operator then has only the message.
+    #[test]
+    fn the_wait_reason_can_be_inferred_from_the_message() {
+        let cause = || Box::new(FetchError::Locked("data".to_owned()));
+        let store_error = object_store::Error::Generic { store: "test", source: "full".into() };
+        for error in [
+            BackupError::NoWay("revision 7".to_owned(), cause()),
+            BackupError::NoKey("revision 7".to_owned(), cause()),
+            BackupError::Behind("demo-0".to_owned(), EtcdCallError::Stopped),
+            BackupError::Older { member: "demo-0".to_owned(), sent: 1, confirmed: 2 },
+            BackupError::Upload("a.db".to_owned(), store_error),
+            BackupError::Several(Vec::new()),
+            BackupError::NotFound("shop/demo".to_owned()),
+        ] {
+            let message = format!("attempt 1 failed: {}", error_chain_to_string(&error));
+            assert_eq!(infer_backup_wait_reason(&message), error.wait_reason(), "{message}");
+        }
+    }
+}
