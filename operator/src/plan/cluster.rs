@@ -138,24 +138,13 @@ impl<'a> Cluster<'a> {
         self.observed.pods.get(&ordinal).is_some_and(|pod| pod.terminating)
     }
 
-    fn has_lost_readiness(&self, ordinal: u32) -> bool {
-        self.observed.pods.get(&ordinal).is_some_and(|pod| pod.withdrawn.is_some())
-    }
-
     pub(super) fn unhealthy_reason(&self, id: u64) -> String {
         let found = self.members.iter().find(|(_, member)| member.id == id);
         match (self.observed.report_by_id(id), found) {
-            (Some(_), _) if self.observed.corruption.is_member_corrupt(id) => {
-                "its data differs from that of the other members".to_owned()
+            (Some(report), _) => {
+                let pod = found.and_then(|(ordinal, _)| self.observed.pods.get(ordinal));
+                self.observed.responding_voter_problem(report, pod).to_owned()
             }
-            (Some(_), Some((ordinal, _))) if self.is_terminating(*ordinal) => {
-                "its pod is terminating".to_owned()
-            }
-            (Some(_), Some((ordinal, _))) if self.has_lost_readiness(*ordinal) => {
-                "it responds, but fails linearizable reads".to_owned()
-            }
-            (Some(report), _) if report.leader.is_none() => "it has no leader".to_owned(),
-            (Some(_), _) => "it reports a different leader than the other members".to_owned(),
             (None, Some((ordinal, _))) => self.observed.unresponsive_reason(*ordinal),
             (None, None) => match self.external_members.iter().find(|it| it.id == id) {
                 Some(other) => self.observed.external_unresponsive_reason(other),
