@@ -11,6 +11,7 @@ use super::{QuorumError, QuorumLoss};
 use crate::{
     api::{
         FENCED_ANNOTATION,
+        legacy_messages::ABORTING_RESTORE_MESSAGE,
         version::{EtcdVersion, VersionChangeError},
     },
     cluster::identity::{START_EMPTY_ANNOTATION, USE_VOLUMES_ANNOTATION},
@@ -227,6 +228,11 @@ impl Waiting {
                     format_if_present(trouble, |trouble| format!(". Details: {trouble}"))
                 ),
             ),
+            Self::Restoring { trouble: Some(why), fault: false }
+                if why == ABORTING_RESTORE_MESSAGE =>
+            {
+                ("Restoring", Step, message!("{why}"))
+            }
             Self::Restoring { trouble, fault } => {
                 let what = if *fault { RESTORE_FAULT_MESSAGE } else { RESTORING_MESSAGE };
                 ("Restoring", fault_if(fault), message!("{what}{}", parenthesized_suffix(trouble)))
@@ -252,8 +258,8 @@ impl Waiting {
                 "MembershipUnknown",
                 Fault,
                 message!(
-                    "the operator cannot confirm quorum ({why}), and makes no changes until it \
-                     can{}{}",
+                    "the operator cannot confirm quorum ({why}), and makes no changes on its own \
+                     until it can{}{}",
                     format_if_present(trouble, |trouble| format!(". {trouble}")),
                     format_if_present(advice, |advice| format!(". {}", capitalize(advice)))
                 ),
@@ -670,4 +676,16 @@ fn leftover_pvcs_message(
 fn round_to_leading_digit(number: u64) -> u64 {
     let unit = 10_u64.pow(number.checked_ilog10().unwrap_or(0));
     number / unit * unit
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cancelled_restore_is_not_said_to_be_running() {
+        let trouble = Some(ABORTING_RESTORE_MESSAGE.to_owned());
+        let waiting = Waiting::Restoring { trouble, fault: false };
+        assert_eq!(waiting.to_string(), ABORTING_RESTORE_MESSAGE);
+    }
 }
