@@ -72,7 +72,11 @@ impl ExternalMembers {
         let join = cluster.spec.bootstrap.as_ref().and_then(|it| it.join.as_ref());
         let host = join.filter(|_| observed.status.cluster_id.is_none()).map(|join| JoinTarget {
             endpoints: join.endpoints.clone(),
-            found: Err("the operator has not queried spec.bootstrap.join.endpoints yet".to_owned()),
+            found: Err(
+                "the operator has not queried spec.bootstrap.join.endpoints yet. No action \
+                is needed"
+                    .to_owned(),
+            ),
         });
         let members = observed.status.members.iter();
         // Once all of this operator's members have left the etcd cluster, no URL is queried any more.

@@ -36,14 +36,16 @@ enum JoinDenied {
     )]
     NoConsent { target: String, joiner: String },
     #[error(
-        "the target cluster may belong to an EtcdCluster in another namespace, which the operator \
-         has no permission to read. Ask the operator's administrator to add the target's hosts to \
+        "the operator has no permission to check whether that cluster belongs to another \
+         namespace, whose owner would have to approve the join. To allow the join without that \
+         check, ask an administrator to add the endpoints' hosts to the operator's flag \
          --allowed-join-targets"
     )]
     Forbidden,
     #[error(
-        "the operator failed to check whether the target cluster belongs to another namespace. \
-         Joining such a cluster needs its owner's approval. The check will be retried"
+        "the operator got an error while checking whether that cluster belongs to another \
+         namespace, whose owner would have to approve the join. The operator retries the check by \
+         itself"
     )]
     Unchecked,
     #[error(

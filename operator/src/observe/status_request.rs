@@ -27,7 +27,7 @@ pub(super) enum StatusError {
     LoginRejected,
     #[error(
         "the etcd login timed out (using the password from spec.bootstrap.join.secretRef). The \
-         member probably has no quorum, or too little CPU"
+         cluster probably has no quorum, or this endpoint has too little CPU"
     )]
     LoginTimedOut,
     #[error("request timed out")]

@@ -228,11 +228,11 @@ fn to_unowned_object<K: Resource<DynamicType = ()>>(
         (Some(owner), _) => format!("{} {} ({})", owner.kind, owner.name, owner.api_version),
         (None, Some(uid)) => format!(
             "an earlier EtcdCluster {} with UID {uid}, which was deleted with `--cascade=orphan`. \
-             Its members may still be running. To keep their data, an EtcdCluster with another name \
-             can join them (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
+             Its members may still be running. To keep their data, let an EtcdCluster with another \
+             name join them (spec.bootstrap.join) or restore their backup (spec.bootstrap.restore)",
             identity.name
         ),
-        (None, None) => "an unknown owner".to_owned(),
+        (None, None) => "an unknown owner (it has no owner reference)".to_owned(),
     };
     Some(UnownedObject { kind: K::kind(&()).into_owned(), name: name.to_owned(), owner })
 }

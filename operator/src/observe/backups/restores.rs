@@ -479,8 +479,8 @@ impl RestoreResolver<'_> {
         let of_cluster = self.cluster.spec.backup.as_ref().map(|it| it.store.clone());
         let store = spec.store.or(of_cluster).ok_or_else(|| {
             format!(
-                "EtcdBackup {name} has no store in its spec or status. Set spec.backup.store to \
-                 the store that holds the backup"
+                "EtcdBackup {name} has no store in its spec or status. Set this EtcdCluster's \
+                 spec.backup.store to the store that holds the backup"
             )
         })?;
         Ok(Some(RestoreSource {

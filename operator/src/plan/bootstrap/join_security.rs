@@ -75,9 +75,9 @@ pub(super) fn peer_access_problem(
     let url = member.peer_urls.join(", ");
     Some(match target.access.peer_problems.get(&member.id)? {
         PeerTlsProblem::Untrusted(why) => format!(
-            "presents a certificate at {url} that the new members would reject ({why}). Put the \
-             certificate's CA into peer-ca.crt of the Secret in spec.bootstrap.join.secretRef, and \
-             check that the certificate is valid for that host"
+            "presents a certificate at {url} that the new members would reject ({why}). Check that \
+             the certificate is valid for that host, and that its CA is in peer-ca.crt of the \
+             Secret in spec.bootstrap.join.secretRef"
         ),
         PeerTlsProblem::Rejected if target.access.has_peer_ca_key => format!(
             "rejects the new members' peer certificate at {url}. The operator signed the \

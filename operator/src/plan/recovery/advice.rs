@@ -135,8 +135,8 @@ pub(in crate::plan) fn save_data_advice(
     }
     let member = desired.identity.member_name(ordinal);
     format!(
-        "{SAVE_DATA_FIRST_HINT}. To skip saving, which loses any writes that only \
-         {member} has: `kubectl delete pod {member} -n {namespace}`"
+        "{SAVE_DATA_FIRST_HINT}. Delete the pod once the data is saved, or earlier if you can \
+         afford to lose the writes that only {member} has: `kubectl delete pod {member} -n {namespace}`"
     )
 }
 
