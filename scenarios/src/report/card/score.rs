@@ -101,7 +101,12 @@ impl ScoreCard {
         };
         let unscored: BTreeSet<&str> =
             self.runs.iter().flat_map(|it| &it.remarks.unscored).map(String::as_str).collect();
-        let unscored = Vec::from_iter(unscored).join("; ");
+        let unscored = if unscored.is_empty() {
+            "nothing".to_owned()
+        } else {
+            let practices = Vec::from_iter(unscored).join(", and ");
+            format!("observed, but outside the score: the operator {practices}")
+        };
         let skipped = self.not_offered.len();
         let inconclusive = self.runs.len() - self.conclusive_runs().count();
         vec![
@@ -115,7 +120,7 @@ impl ScoreCard {
                 format!("{skipped} of the scenarios need features that the operator lacks"),
             ),
             ("inconclusive", format!("{inconclusive} of the runs")),
-            ("not scored", if unscored.is_empty() { "nothing".to_owned() } else { unscored }),
+            ("not scored", unscored),
         ]
     }
 

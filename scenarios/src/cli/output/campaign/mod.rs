@@ -70,7 +70,7 @@ pub fn render_text(campaign: &CampaignResult<'_>) -> String {
             tally.coverage.coverage_by_category().map(|section| (section.title, section.reached));
         for (title, reached) in planner.into_iter().chain([("situations", &tally.situations)]) {
             text += &format!("{title} reached:\n");
-            text.extend(reached.iter().map(|(name, count)| format!("  {count:>7}  {name}\n")));
+            text.extend(reached.iter().map(|(name, count)| format!("  {count:>7} ×  {name}\n")));
         }
     }
     // With `--until-reached`, a situation that was not reached fails the campaign.
