@@ -78,7 +78,7 @@ fn unwritable_output_paths_are_rejected_before_the_run() {
     let output = spawn_campaign(folder.path(), &[]).wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(64));
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(text.contains("failed to create the directory found"), "{text}");
+    assert!(text.contains("failed to create the output directory `found`"), "{text}");
 }
 
 /// Fuzzes one seed with the saved failures in `folder`. Returns standard error and the exit code.
@@ -242,7 +242,7 @@ fn merge_reports_a_bug_that_hit_every_shard_once_and_shrinks_one_scenario() {
     let (text, code) = run_scenarios(root, "merge shards");
     assert!(
         code == Some(0)
-            && text.contains("runs failed, not counting 2 that failed with a known cause"),
+            && text.contains("runs failed unexpectedly, 2 failed because of a known bug"),
         "{text}"
     );
 }
@@ -330,7 +330,7 @@ fn neither_fuzz_nor_merge_replaces_a_file_that_it_did_not_write() {
     assert!(text.contains("run shard/fuzz-1-2.scenario"), "{text}");
     let (text, code) = run_scenarios(root, "merge shard --shrink-total 1ms");
     assert!(code == Some(1) && text.contains("run merged/found/fuzz-1-2.scenario"), "{text}");
-    assert!(text.contains("not shrunk: --shrink-total was used up"), "{text}");
+    assert!(text.contains("the time limit --shrink-total ran out"), "{text}");
     assert!(read_file(root, "merged/index.html").contains("found/fuzz-1-2.html"));
     assert!(read_file(root, "merged/found/fuzz-1-2.html").contains("fuzz-1-2.scenario"));
     for (file, text) in others {

@@ -113,7 +113,7 @@ fn a_cluster_is_created_written_to_and_deleted_and_nothing_is_left() {
     let output = run.wait_with_output().expect("it ends");
     let text = text(&output);
     assert_eq!(output.status.code(), Some(0), "{text}");
-    assert!(text.contains("operator in this process"), "{text}");
+    assert!(text.contains("operator that is built into this test program"), "{text}");
     assert!(text.contains("pods were reached directly by IP address"), "{text}");
     assert_eq!(served.namespaces(), Vec::<String>::new());
 }

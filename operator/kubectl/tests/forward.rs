@@ -106,10 +106,7 @@ async fn http_get_reaches_a_member_by_pod_ip() {
     let stranger = forward.page("10.0.0.8", 2381, "/metrics").await;
     let stranger =
         operator::error::error_chain_to_string(&stranger.expect_err("an unknown address"));
-    assert!(
-        stranger.contains("no etcd member in this namespace has the address 10.0.0.8"),
-        "{stranger}"
-    );
+    assert!(stranger.contains("no running etcd pod with the address 10.0.0.8"), "{stranger}");
 }
 
 #[tokio::test]

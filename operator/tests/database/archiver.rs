@@ -140,7 +140,7 @@ async fn log_has_every_write_across_archiver_restarts() {
         let refused = LogArchiver::start(&folders, member.port).wait_for_exit().await;
         let refused = refused.expect_err("no full backup exists yet");
         assert!(
-            refused.starts_with("a full backup is needed: the store has no full backup"),
+            refused.starts_with("the store has no full backup") && refused.contains("is needed"),
             "{refused}"
         );
         back_up(&folders, member.port, "b", "2026-12-24T06:00:00Z", &[]).await;

@@ -45,7 +45,7 @@ async fn assert_log_converges(cause: &str, outrun: impl AsyncFn(&mut Client)) {
     outrun(&mut client).await;
     let request =
         LogArchiver::start(&folders, member.port).wait_for_exit().await.expect_err("outrun");
-    assert!(request.starts_with("a full backup is needed") && request.contains(cause), "{request}");
+    assert!(request.contains("a full backup is needed") && request.contains(cause), "{request}");
 
     let port = free_port();
     let address: &str = format!("127.0.0.1:{port}").leak();

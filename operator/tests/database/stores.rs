@@ -144,7 +144,8 @@ async fn ambiguous_cluster_name_is_rejected() {
     for from in ["latest", "b"] {
         let refused = folders.fetch_backup("prod", &["--from", from]).await;
         let refused = refused.expect_err("two of them");
-        for told in ["shop/demo/u1", "shop/demo/u2 (2026-12-03T06:00:00Z, revision 2, "] {
+        for told in ["shop/demo/u1", "2026-12-03T06:00:00Z from cluster shop/demo/u2 at revision 2"]
+        {
             assert!(refused.contains(told), "{refused}");
         }
     }
@@ -332,17 +333,17 @@ async fn plain_etcd_snapshots_can_be_restored() {
     for (file, told) in [
         ("changed.db", "does not match its checksum"),
         ("cut.db", "the snapshot is truncated after"),
-        ("packed.db.gz", "failed to decrypt or decompress Büro/packed.db.gz"),
+        ("packed.db.gz", "restore another backup. The file is Büro/packed.db.gz"),
         ("packed.db.xz", "unsupported format xz: extract the snapshot"),
         ("notes.txt", "not an etcd database"),
         ("empty.db", "Büro/empty.db is empty"),
         (
             "etcd/Montag.db",
-            "file Büro/etcd/Montag.db was not found in the store (found instead: Büro/etcd/Montag #1.db",
+            "file Büro/etcd/Montag.db was not found in the store. Found instead: Büro/etcd/Montag #1.db",
         ),
         (
             "elsewhere/x.db",
-            "file Büro/elsewhere/x.db was not found in the store (found instead: Büro/",
+            "file Büro/elsewhere/x.db was not found in the store. Found instead: Büro/",
         ),
     ] {
         let refused = fetch(file, &[]).await.expect_err(file);
@@ -369,6 +370,6 @@ async fn data_dir_copy_includes_only_the_member_directory() {
     assert_eq!(found, ["copied/member/snap/db", "copied/member/wal/0-0.wal"]);
     let refused =
         folders.run_agent("", &["copy", "--folder", "data/member"]).await.expect_err("no");
-    assert!(refused.contains("Specify the directory that contains `member`"), "{refused}");
+    assert!(refused.contains("dataDir to the directory that contains `member`"), "{refused}");
     assert!(refused.contains("data/member/snap/db"), "{refused}");
 }

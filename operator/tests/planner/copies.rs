@@ -82,7 +82,7 @@ fn pod_with_a_deleted_pvc_gets_its_image_updated_in_place() {
     pod.image = Some("nobody/has:it".into());
     assert_eq!(
         audited_plan_summary(&desired, &observed),
-        "3 pods, 3 configs, update the image of member 2 without recreating its pod, because its PVC is terminating and would be deleted with the pod"
+        "3 pods, 3 configs, update the image of member 2 in its existing pod. Recreating the pod would lose the data, because the member's PVC is being deleted"
     );
     observed.pods.get_mut(&2).expect("a pod").image = Some(desired.image.clone());
     assert_eq!(
@@ -331,7 +331,7 @@ fn a_member_that_was_restarted_without_a_majority_is_a_survivor() {
     observed.unserved = [(0, 42)].into();
     let told = plan(&desired, &observed, NOW).waiting.expect("a reason");
     let told = told.to_string();
-    assert!(told.contains("demo-0 has its data (not serving clients, index 42)"), "{told}");
+    assert!(told.contains("demo-0 has its data (not serving clients)"), "{told}");
     assert!(told.contains("recover-quorum=c/1"), "{told}");
     let asked = Desired { recovery_token: Some("c/1".into()), ..desired };
     observed.config = plan(&asked, &observed, NOW).config;

@@ -83,7 +83,10 @@ fn the_only_endpoint_is_not_removed_before_the_remaining_member_is_ready() {
     let planned = plan(&desired, &observed, NOW);
     assert_eq!(planned.action, None);
     let waiting = planned.waiting.expect("a reason");
-    assert!(waiting.to_string().contains("keeps demo-1 to serve clients"), "{waiting}");
+    assert!(
+        waiting.to_string().contains("demo-1 is the only member behind the client Service"),
+        "{waiting}"
+    );
     assert!(!waiting.is_fault());
     assert_eq!(
         member_to_drain(&serving("want 1 on 3.5.21\n demo-0 leader\n demo-1 voter")),

@@ -54,7 +54,7 @@ fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
             "want 1 on 3.5.21 bootstrapped
           demo-0 leader
           fenced demo-0",
-            "only 0 of 1 voters would be healthy, and this step needs 1",
+            "only 0 of 1 voters would be healthy, and the operator requires 1",
         ),
         (
             "want 3 on 3.5.21 bootstrapped
@@ -62,7 +62,7 @@ fn fencing_is_rejected_for_unknown_or_quorum_critical_members() {
           demo-1 voter
           demo-2 voter down
           fenced demo-1",
-            "only 1 of 3 voters would be healthy, and this step needs 2",
+            "only 1 of 3 voters would be healthy, and the operator requires 2",
         ),
         (
             "want 3 on 3.5.21 bootstrapped
@@ -143,7 +143,7 @@ fn unfenced_member_restarts_even_without_quorum() {
         demo-2 voter";
     check(
         released,
-        "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer lists the member",
+        "3 pods, 3 configs, restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped",
     );
     let (desired, mut observed) = read(&format!("{released} down\n membership unknown"));
     let file = member_config::config_for_started_member(&desired, 1, 1);
@@ -156,6 +156,6 @@ fn unfenced_member_restarts_even_without_quorum() {
     let (first, second) = plan_twice(&desired, &mut observed);
     assert_eq!((stopped_config_files(&first), &first.action), (vec![], &None));
     assert!(print(&second).contains(
-        "restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer lists the member"
+        "restart the pod of member 1: the annotation etcd.etcd.io/fenced no longer requires the member to stay stopped"
     ));
 }

@@ -32,11 +32,10 @@ fn what_is_lost_what_survives_and_what_helps_is_told() {
     assert_eq!(told.reason(), "QuorumLost");
     assert_eq!(
         told.to_string(),
-        "quorum will not return by itself. demo-1 is lost (the volume with its data is gone). \
-         demo-2 is lost (the volume with its data is gone). \
-         demo-0 has its data (raft term 3, index 42). \
-         If the other members cannot be brought back, recover from demo-0 alone. Writes that only \
-         the other members had will be lost. To recover, run `kubectl annotate etcdcluster demo -n default --overwrite \
+        "quorum will not return by itself. demo-1 and demo-2 are lost (the volumes with their data \
+         are gone). demo-0 has its data. If you cannot bring back the missing members, recover \
+         from demo-0 alone. Writes that only other members had will be lost. To recover, run this \
+         command as is: `kubectl annotate etcdcluster demo -n default --overwrite \
          etcd.etcd.io/recover-quorum=c/1`"
     );
 }
@@ -160,7 +159,7 @@ fn without_a_survivor_the_word_does_nothing() {
     let plan = plan(&desired, &observed, NOW);
     assert_eq!(print(&plan), "1 pods, 1 configs, nothing to do; waits: QuorumLost");
     let text = plan.waiting.expect("a reason").to_string();
-    assert!(text.contains("No member with data answers"), "{text}");
+    assert!(text.contains("No reachable member has the data"), "{text}");
 }
 
 #[test]
@@ -223,7 +222,7 @@ fn the_recovery_is_counted_before_the_flag_goes() {
         "want 3 on 3.5.21 bootstrapped
          recovered 1
          demo-0 leader recovery-1 old",
-        "1 pods, 1 configs, restart the pod of member 0: the quorum recovery is done, so etcd must now run without force-new-cluster",
+        "1 pods, 1 configs, restart the pod of member 0: the quorum recovery is done and etcd no longer needs the force-new-cluster flag",
     );
 }
 

@@ -71,11 +71,11 @@ fn a_restore_comes_first_when_the_store_is_ahead_of_the_survivor() {
     let (message, approvals) = message_and_approvals(&desired, &observed);
     assert_eq!(approvals, [RECOVERY_APPROVAL]);
     assert!(
-        message.contains("Its revision 9 is newer than revision 7 in the backup store"),
+        message.contains("(revision 7) would lose more, as demo-0 is at revision 9"),
         "{message}"
     );
     let (message, _) = message_and_approvals(&desired, &with_survivor(7).1);
-    assert!(message.contains("the same revision as the backup store, 7"), "{message}");
+    assert!(message.contains("(also at revision 7) would lose the same writes"), "{message}");
 
     enable_continuous_backup(&mut observed, Some(10));
     assert_eq!(message_and_approvals(&desired, &observed).1, [RESTORE_APPROVAL, RECOVERY_APPROVAL]);

@@ -95,8 +95,7 @@ fn a_member_that_was_killed_does_not_sit_out_the_kubelets_back_off() {
         print(&plan(&desired, &observed, NOW))
     };
     let two = "demo-0 leader\n demo-1 voter\n demo-2 voter down crashes 2";
-    let restarted =
-        "restart the pod of member 2: its container was killed and is in restart back-off";
+    let restarted = "restart the pod of member 2: its container was killed, and a new pod avoids the kubelet's restart back-off";
     assert_eq!(killed(two, 137, 40, "Error"), format!("3 pods, 3 configs, {restarted}"));
     let nobody = "demo-0 voter down\n demo-1 voter down\n demo-2 voter down crashes 2
          membership unknown";

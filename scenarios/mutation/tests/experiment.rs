@@ -54,7 +54,7 @@ fn each_mutant_is_credited_to_the_first_stage_that_catches_it() {
     let expected = "mutant 0 at main.rs:4: `size != 0` is forced to false
     caught by first: ./main 2 3 1
 mutant 1 at main.rs:4: `size != 0` is forced to true
-    survived, because the mutation never took effect. The tests never reached this condition, or the mutation never changed its value
+    survived, because the tests either never evaluate this condition, or evaluate it only when it already has the forced value
 mutant 2 at main.rs:4: `healthy > size / 2` is forced to false
     caught by first: ./main 2 3 1
 mutant 3 at main.rs:4: `healthy > size / 2` is forced to true
@@ -72,7 +72,7 @@ fn a_stage_that_cannot_decide_and_a_second_instrumentation_are_errors() {
     let directory = instrumented_directory();
     for (arguments, input, message) in [
         ("stage broken", "false\n", "all test commands fail"),
-        ("stage unbuilt", "true\n", "no mutation would affect any test command"),
+        ("stage unbuilt", "true\n", "no test command reached any mutation"),
         ("stage killed", "kill -9 $$\n", "was killed"),
         (INSTRUMENT_ARGS, "", "instrumented already"),
     ] {

@@ -123,7 +123,7 @@ fn unexpected_exit_is_reported_as_a_crash_with_its_output() {
 #[test]
 fn unmodelled_kubernetes_feature_is_reported() {
     let operator = r#"./operator '"hostNetwork": true,'"#;
-    let says = ["possibly a simulator limitation: not modelled: hostNetwork"];
+    let says = ["The error was `not modelled: hostNetwork"];
     Checkout::with_steps("expect 1 member within 10s").assert_run(
         (operator, "adapter.yaml"),
         2,
@@ -156,7 +156,7 @@ fn adapter_expression_that_never_has_a_value_is_reported() {
 #[test]
 fn usage_errors_are_reported_before_the_run() {
     let (checkout, run) = (Checkout::with_steps(HEALTHY_CLUSTER_STEPS), ["run", "story.scenario"]);
-    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[2..]], 64, &["requires the command"]);
+    checkout.assert_command(&[&run, &CARELESS_OPERATOR_ARGS[2..]], 64, &["requires --operator"]);
     checkout.assert_command(
         &[&run, &CARELESS_OPERATOR_ARGS[..2]],
         64,

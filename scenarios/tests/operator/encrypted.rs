@@ -174,7 +174,7 @@ fn members_keep_running_if_the_backup_cannot_be_decrypted() {
             wait_for_condition_text(
                 &stage,
                 &format!(
-                    "(encrypted for public key {}): the file is encrypted with a different",
+                    "which is encrypted for public key {}: the file is encrypted with a different",
                     key.public_key()
                 ),
             )

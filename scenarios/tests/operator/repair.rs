@@ -339,8 +339,9 @@ fn quorum_lost_for_good_is_told_and_left_alone_until_the_user_gives_the_word() {
         let cluster = stage.status().await["clusterID"].as_str().unwrap().to_owned();
         let (_, _, message) = stage.condition("Degraded").await;
         for part in [
-            "demo-1 is lost",
-            "demo-2 is lost",
+            "demo-1 ",
+            "demo-2 ",
+            " lost (",
             "demo-0 has its data",
             &format!("recover-quorum={cluster}/1"),
         ] {

@@ -148,7 +148,7 @@ fn new_cluster_restores_a_raw_snapshot_file() {
         create_from_backup(&stage, 3, json!({"store": volume_store(), "file": "etcd/tuesday.db"}))
             .await;
         let told =
-            async || stage.condition("Degraded").await.2.contains("found instead: etcd/monday.db");
+            async || stage.condition("Degraded").await.2.contains("Found instead: etcd/monday.db");
         stage.until("told", told).await;
         stage.edit(json!({"bootstrap": {"restore": {"file": "etcd/monday.db"}}})).await;
         stage.until_settled(3).await;
