@@ -38,7 +38,8 @@ pub enum CallEffect {
 pub enum ChangeRestriction {
     /// The cluster is paused: the operator must not change its members.
     Paused,
-    /// The operator may restart healthy members only after the user approves.
+    /// `spec.maintenance` is set but has no windows, so the operator must wait for the user's approval before it
+    /// restarts a healthy member.
     NotNow,
 }
 

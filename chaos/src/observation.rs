@@ -33,7 +33,8 @@ pub struct Observation {
     pub forbidden_acts: Vec<ForbiddenBehavior>,
     /// The operator's potentially destructive calls since the last observation. Empty if calls cannot be recorded.
     pub destructive_calls: Vec<DestructiveCall>,
-    /// When the user last deleted the EtcdCluster on purpose. A tool that deletes and recreates it does not count.
+    /// When the user last deleted the EtcdCluster on purpose. A deletion by a tool that then recreates the EtcdCluster
+    /// does not count.
     pub deleted: Option<Duration>,
     /// When data was last destroyed by something other than the operator.
     pub destroyed: Option<Duration>,
@@ -58,7 +59,7 @@ pub enum ForbiddenBehavior {
     WriteStorm(String),
     /// A backup manifest whose snapshot is missing from the store or incomplete.
     HalfABackup(String),
-    /// A pod that is not a cluster member but is selected by a user-defined Service.
+    /// A user-defined Service selects a pod that is not an etcd member. Holds the pod's name.
     Stray(String),
     /// A write to the tested cluster on behalf of an EtcdCluster in another namespace. Holds the name of the API call,
     /// such as `MemberAdd`.

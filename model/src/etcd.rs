@@ -143,7 +143,9 @@ impl World {
         }
     }
 
-    /// Starts the container of a pod that is not running. Returns `None` if the state does not change.
+    /// Returns the model state after the kubelet starts etcd in the pending or exited pod at ordinal `slot`, or the
+    /// correctness rule that this start violates. Returns `None` if the container cannot start, or nothing would
+    /// change.
     pub fn start_container(&self, slot: usize) -> Option<Result<Self, BrokenRule>> {
         let seen = self.kube.slots[slot];
         let has_exited = matches!(seen.pod, Pod::Crashed | Pod::ExitedNoData | Pod::ExitedNoConfig);

@@ -31,8 +31,8 @@ struct Arguments {
     /// etcd version to model. 3.6 allows two learners at a time.
     #[arg(long, default_value = "3.5.21")]
     version: EtcdVersion,
-    /// Check certificate rotation instead of cluster management. The check fails if any TLS connection is rejected.
-    /// `--edits` limits how often the CAs change.
+    /// Model-check certificate rotation instead of cluster management, and fail if any TLS connection would be
+    /// rejected. In this mode, `--edits` limits the number of CA changes.
     #[arg(long)]
     trust: bool,
     /// Stop the search after this many states. Each state takes about 80 bytes of memory.

@@ -21,7 +21,7 @@ pub enum TimeSinceChange {
     Young,
     /// 30 seconds: long enough for the planner's short delays to pass, but not for its long timeouts to expire.
     Settled,
-    /// Ten minutes: long enough for all of the operator's timeouts to expire.
+    /// Ten minutes have passed since the change, which is long enough for all of the operator's timeouts to expire.
     Old,
 }
 

@@ -20,8 +20,8 @@ use crate::{
 /// The way in which a reconcile pass completes or fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReconcileOutcome {
-    /// The reconcile pass runs to its end. There is no separate variant for a failed action, because the operator does
-    /// not remember failures.
+    /// The reconcile pass runs to its end. A failed action needs no variant of its own: the operator does not remember
+    /// failures, so the next pass behaves as if the action had never been tried.
     Whole,
     /// The API server rejects every write except the status.
     WritesRejected,
@@ -214,9 +214,10 @@ fn execute_action(world: &mut World, action: ModelAction, learner_limit: usize) 
     }
 }
 
-/// Models the operator writing `status.members`, by copying the entries from `decision` to `after`. An entry may
-/// already be outdated: [`RecordedMember::Earlier`] then marks a removed member, and [`Volume::Other`] marks a replaced
-/// PVC.
+/// Models the operator writing `status.members`, by copying the entries from `decision` to `after`.
+///
+/// An entry can be outdated by the time it is written. If its member was removed, it is marked
+/// [`RecordedMember::Earlier`]. If its PVC was replaced, it is marked [`Volume::Other`].
 fn write_status(before: &World, after: &mut World, decision: &PlannerDecision) {
     for slot in all_pod_ordinals() {
         let mut record = decision.records[slot];

@@ -17,7 +17,7 @@ pub enum BrokenRule {
     /// The operator's built-in safety check rejects the operator's own plan. Holds the reason.
     #[error("the operator's own safety check rejects its plan: {0}")]
     Audit(String),
-    /// The action costs the cluster its quorum.
+    /// The operator's action makes the cluster lose quorum.
     #[error(
         "the operator's action makes the cluster lose quorum: only {live} of {voters} voters \
         are left running"

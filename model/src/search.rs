@@ -130,7 +130,8 @@ struct StateSpaceSearch<'a> {
     progress: SearchProgress,
 }
 
-/// A rule violation and the last steps that led to it. The earlier steps, up to `state`, are reconstructed later.
+/// A rule violation with only the end of its trace: the steps from `state` to the violation. The steps that lead from
+/// the initial state to `state` are reconstructed later.
 struct ViolationWithoutTrace {
     state: u32,
     /// The steps from `state` to the violation, each paired with the state in which it was taken.

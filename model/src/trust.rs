@@ -53,11 +53,11 @@ enum SecretPropagationStage {
     New,
     /// The user's etcd client has the new certificate files, but the members may still have the old ones.
     Arrived,
-    /// The time that the operator allows for clients to load the new CA bundle has passed.
+    /// The operator has finished waiting for clients to load the new CA bundle.
     Done,
 }
 
-/// An index into `CertificateFixtures::sets`.
+/// Identifies a set of certificate signers by its index in `CertificateFixtures::sets`.
 type SignerSetId = usize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -283,8 +283,8 @@ impl<'a> CertificateFixtures<'a> {
 
     /// Whether the CA bundles in `verifier` trust the server and peer certificates in `presented`.
     ///
-    /// Ignores the client certificate that a member uses to dial its peers. The operator cannot observe that
-    /// certificate, which is rotated together with the server and peer certificates.
+    /// Ignores the client certificate that a member uses to dial its peers, because the operator cannot observe it.
+    /// That client certificate is rotated together with the server and peer certificates.
     fn is_trusted_by(&self, presented: SignerSetId, verifier: SignerSetId) -> bool {
         let (presented, verifier) = (&self.sets[presented], &self.sets[verifier]);
         verifier.authorities.contains(&presented.server)

@@ -38,7 +38,8 @@ states! {
     Published {
         /// Neither name nor client URLs: the member was added but has not started.
         Nothing,
-        /// The member list has the name but no client URLs, as for an initial member that has not started yet.
+        /// etcd's member list shows the member's name but no client URLs, as for an initial member that has not started
+        /// yet.
         Name,
         /// etcd's member list shows both the name and the client URLs, so the member has started.
         All,
@@ -93,7 +94,8 @@ states! {
     File {
         None,
         New,
-        /// The file lists the peers of an existing cluster, so that the member can join with an empty data directory.
+        /// The etcd configuration of a member that joins an existing cluster. It lists the peers, so the member can
+        /// start with an empty data directory.
         Join,
         /// The etcd configuration of a member that has already started. It lists no peers, so the member cannot start
         /// with an empty data directory.
@@ -104,7 +106,8 @@ states! {
 }
 
 states! {
-    /// Whether the EtcdCluster's status lists no member for an ordinal, a member since removed, or the current member.
+    /// Which member the EtcdCluster's status lists for an ordinal: none, an earlier member that has since been removed,
+    /// or the current member.
     RecordedMember { Nobody, Earlier, Present }
 }
 

@@ -154,7 +154,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Parses the command line. For `run`, an empty environment variable counts as unset, as templated manifests expect.
+/// Parses the command line. The `run` subcommand treats an empty environment variable as unset, because templated
+/// manifests render an unset value as empty.
 fn parse_command_line() -> Cli {
     let is_empty = |name: &std::ffi::OsStr| std::env::var_os(name).is_some_and(|it| it.is_empty());
     let ignore_empty =

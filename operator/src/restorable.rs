@@ -5,7 +5,8 @@
 
 use std::ops::RangeInclusive;
 
-/// The etcd revisions in a cluster's backups and volumes. They must not span a quorum recovery, which reuses revisions.
+/// The etcd revisions in a cluster's backups and volumes. Do not mix revisions from before and after a quorum recovery,
+/// because the recovered cluster may reuse revision numbers for different writes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BackupAndVolumeRevisions {
     /// The revisions of full backups whose snapshot is in the store.
@@ -26,10 +27,11 @@ pub(crate) enum RecoverySource {
     Volume,
 }
 
-/// The etcd revisions that were backed up but cannot be restored, because a snapshot or log file is missing.
+/// A range of etcd revisions that were backed up, but can no longer be restored because the store lacks a snapshot or
+/// change log file. The range starts after `restorable` and ends at `known`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RevisionGap {
-    /// The highest revision that the store can restore, or `None` if it has no snapshot.
+    /// The highest revision that can be restored from the backup store, or `None` if the store has no snapshot.
     pub(crate) restorable: Option<i64>,
     /// The highest revision that any full backup or log file has reached, whether or not it can be restored.
     pub(crate) known: i64,

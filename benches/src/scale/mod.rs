@@ -27,8 +27,8 @@ use world::{ClusterIndex, SharedWorld};
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The operator counts as idle only after it has made no API write for this long.
 const MIN_TIME_WITHOUT_WRITES: Duration = Duration::from_secs(10);
-/// The longest work queue at which the operator counts as idle. The limit is not zero, because even an idle operator
-/// reconciles each cluster periodically. It queues about this many reconciles per second.
+/// The largest work queue depth at which the operator counts as idle. The limit is not zero, because even an idle
+/// operator reconciles each cluster periodically. The value is about one second's worth of those periodic reconciles.
 const MAX_IDLE_QUEUE_DEPTH: f64 = 50.0;
 /// How long to wait for the operator's next API write while it still has work to do. After that, the benchmark fails.
 /// The timeout is longer than the operator's longest retry backoff.
@@ -247,8 +247,8 @@ impl BenchmarkRun {
     }
 }
 
-/// Prints the idle operator's API request counts. Multiplying a count by `five_minute_factor` scales it to a
-/// five-minute period. `total` comes from the operator's own metrics.
+/// Prints how many API requests the idle operator makes in five minutes. `total` (from the operator's own metrics) and
+/// `by_kind` are the measured counts. `five_minute_factor` is five minutes divided by the measurement time.
 fn print_api_request_rates(
     total: f64,
     by_kind: &BTreeMap<String, u64>,

@@ -43,8 +43,8 @@ impl StoredObject {
         serde_json::from_str(&self.json).unwrap_or_default()
     }
 
-    /// Whether the object's labels match the label selector. The syntax `key in (a, b)` is not supported, because the
-    /// operator uses set-based selectors only with sharding.
+    /// Whether the object's labels match the label selector. The syntax `key in (a, b)` is not supported. The benchmark
+    /// does not need it, because only a sharded operator sends such selectors.
     pub(super) fn matches(&self, selector: &str) -> bool {
         let has = |key: &str, value: &str| self.labels.get(key).is_some_and(|it| it == value);
         selector.split(',').filter(|term| !term.is_empty()).all(|term| {

@@ -75,8 +75,8 @@ pub struct FaultDefinition {
     /// Checks whether the fault can be injected right now. The last argument is the targeted member, or
     /// `FaultVictim::default()` if the fault does not target a member.
     pub can_hit: fn(&dyn World, &Observation, &FaultVictim) -> bool,
-    /// Names the event that this fault should cause, such as a stale read, so that fuzzing can report whether the event
-    /// occurred. The argument is the operator call that triggers the fault.
+    /// Returns the name of the fuzzing coverage target that this fault should hit, such as a stale read, if it has one.
+    /// The argument is the operator call that triggers the fault.
     pub meets: fn(OperatorCall) -> Option<String>,
     /// Injects the fault. The function must register its undo steps before it breaks anything.
     pub begin: fn(&ActiveFault) -> BoxFuture<'_, WorldResult>,
@@ -273,8 +273,8 @@ impl Fault {
 
     /// Whether the scenario leaves it to the harness to choose which member or backup object the fault hits.
     ///
-    /// If the harness finds no target, the run does not fail. A fault that was scheduled for later waits for a target
-    /// to appear. Any other fault is reported as untested.
+    /// If the harness finds no target for such a fault, the run does not fail. If the fault was scheduled for later,
+    /// the harness waits for a target to appear. Otherwise it reports the fault as untested.
     #[must_use]
     pub fn has_random_target(&self) -> bool {
         self.target().is_some_and(FaultTarget::accepts_any_member)

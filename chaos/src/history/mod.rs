@@ -65,7 +65,8 @@ pub struct History {
     pub shared: Vec<Operation>,
     /// The number of reads without a response. The checks ignore them.
     pub failed_reads: u64,
-    /// The time of each failed read or connection attempt. Clients that share keys with other writers are left out.
+    /// The time of each failed read or connection attempt. Does not include failures of the clients that write to
+    /// shared keys (keys with several writers).
     pub read_and_connect_failures: Vec<Duration>,
     /// The highest revision that clients saw before this history began (for example, before a restore), or 0.
     pub after: i64,

@@ -17,8 +17,8 @@ const RULE_NAME: &str = "watches deliver every write";
 /// The time that a watcher has to receive a write, including the time to find a member that has quorum.
 pub const WATCH_DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Once no write has been acknowledged for this long, the cluster counts as down until the next one. Downtime does not
-/// count towards [`WATCH_DELIVERY_TIMEOUT`], because watchers may be unable to connect.
+/// The longest gap between two acknowledged writes that counts as normal. The rest of a longer gap counts as cluster
+/// downtime. Downtime does not count towards [`WATCH_DELIVERY_TIMEOUT`], because watchers may be unable to connect.
 const MAX_NORMAL_WRITE_GAP: Duration = Duration::from_secs(10);
 
 /// Checks that the watching client received each write within [`WATCH_DELIVERY_TIMEOUT`], not counting cluster outages.

@@ -81,8 +81,9 @@ fn summarize_pod(pod: &core::Pod, claims: &[core::PersistentVolumeClaim]) -> Pod
     (view, status.pod_ip.filter(|_| !ended))
 }
 
-/// Whether a pod's PVC was deleted. `claim` is the PVC that now has its name. A pod cannot start on an unbound PVC, so
-/// an unbound PVC of a started pod has replaced the mounted one.
+/// Whether the PVC that a pod mounts was deleted. `claim` is the PVC that currently exists under that name, if any. If
+/// the pod has started and `claim` is unbound, `claim` must be a replacement, because a pod cannot start on an unbound
+/// PVC.
 fn is_mounted_pvc_deleted(
     claim: Option<&core::PersistentVolumeClaim>,
     has_pod_started: bool,

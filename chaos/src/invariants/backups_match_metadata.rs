@@ -29,7 +29,7 @@ pub struct BackupsMatchMetadata {
     /// The revision of the most up-to-date member in the previous observation.
     before: Option<ObservedRevision>,
     /// The revision that each backup must include: the cluster's revision just before the backup was requested, or
-    /// `None` if no member answered then. The key is the EtcdBackup's name, which stays the same if it is recreated.
+    /// `None` if no member answered then. Keyed by name instead of UID, so that a recreated EtcdBackup keeps its entry.
     required: BTreeMap<String, Option<ObservedRevision>>,
     /// The content of each backup when it first completed, by name.
     complete: BTreeMap<String, BackupContent>,
@@ -139,7 +139,8 @@ impl BackupsMatchMetadata {
         self.check_still_stored(backup, content, now)
     }
 
-    /// If a restore replaced cluster `old_id` at or before `revision`, returns the ID of the new cluster.
+    /// Returns the ID of the etcd cluster that a restore created in place of cluster `old_id`. Returns `None` unless
+    /// the new cluster's first observed revision is at most `revision`.
     fn find_restored_cluster_id(&self, old_id: u64, revision: i64) -> Option<u64> {
         let (_, highest) = self.clusters.get(&old_id)?;
         let others = self.clusters.iter().filter(|(id, _)| **id != old_id);

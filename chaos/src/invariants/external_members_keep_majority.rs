@@ -22,7 +22,8 @@ use crate::{Observation, destructive_call::CallEffect};
 /// members that the operator may remove.
 const REMOVE_MEMBERS_ANNOTATION_SUFFIX: &str = "remove-members";
 
-/// How long after an approval was last seen the operator may still send a removal that it had already begun.
+/// How long the operator may still remove an external member after the user's approval of that removal was last
+/// observed. This allows for a removal that was already under way when the user withdrew the approval.
 const WITHDRAWAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -31,10 +32,10 @@ pub struct ExternalMembersKeepMajority {
     original: BTreeSet<u64>,
     /// The IDs of all voters seen so far, used to detect promotions.
     voters: BTreeSet<u64>,
-    /// Whether, at the previous check, the user had approved removing all external voters. A promotion since then is
-    /// allowed even if the approval is now gone, because the promotion may have come first.
+    /// Whether, at the previous observation, the user had approved removing all external voters. If so, a learner
+    /// promotion seen now is allowed, because it may have happened before the user withdrew the approval.
     was_approved: bool,
-    /// When the annotation was last seen to name each external member.
+    /// For each external member ID, the last time that the `remove-members` annotation was seen to list that member.
     last_named: BTreeMap<u64, Duration>,
 }
 

@@ -23,7 +23,8 @@ pub const PAUSE_GRACE_PERIOD: Duration = Duration::from_secs(20);
 pub struct PauseIsRespected {
     paused: Option<Duration>,
     unapproved: Option<Duration>,
-    /// The time of the previous observation, if the operator was suspended then.
+    /// The time of the previous observation, if the operator was suspended then. Time during which the operator is
+    /// suspended does not count towards the grace period for finishing an action after a pause.
     suspended_at: Option<Duration>,
 }
 

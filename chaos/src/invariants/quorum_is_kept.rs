@@ -25,8 +25,8 @@ use std::{
 use super::{Invariant, membership::MembershipTracker};
 use crate::{Observation, observation::ListedMember};
 
-/// The assumed maximum duration of a membership change. It allows for a leader with a slow disk, which can delay the
-/// change until the request times out.
+/// The longest time that a membership change is assumed to take. The value covers a leader with a slow disk, which can
+/// delay a change until its request times out.
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -46,7 +46,8 @@ pub struct QuorumIsKept {
     learners: BTreeSet<u64>,
     /// Member IDs by name from the latest member list. Cached because no list is available without quorum.
     names: BTreeMap<String, u64>,
-    /// Membership changes that have yet to pass the check, because too few of the new voters have been seen alive.
+    /// Membership changes after which no quorum of the resulting voters has been seen alive yet. Each one is checked
+    /// again at the next observation.
     pending: Vec<VoterChange>,
 }
 
@@ -61,8 +62,9 @@ struct VoterChange {
     to: BTreeSet<u64>,
     /// The pod name and container instance of every pod that was running when this change of voters was seen.
     ran: BTreeSet<(String, ContainerInstance)>,
-    /// The voters of the new membership that have been seen alive. They are collected over several observations, since
-    /// they may answer at different times. For example, one may be removed before another has found the leader.
+    /// The voters of the new membership that have been seen alive in any observation since the change. A single
+    /// observation is not enough, because voters may answer at different times: one may already be removed before
+    /// another has found the leader.
     alive: BTreeSet<u64>,
 }
 
@@ -135,8 +137,9 @@ impl Invariant for QuorumIsKept {
 }
 
 impl QuorumIsKept {
-    /// Checks again whether a quorum of voters is alive after each pending membership change. If not, returns a
-    /// violation, unless a running voter still has time to answer.
+    /// Rechecks each membership change in `pending`: is a quorum of the resulting voters alive? Returns a violation if
+    /// not. If a voter is running but has not answered yet, the change instead stays pending until
+    /// `MEMBERSHIP_CHANGE_TIMEOUT` expires.
     fn recheck_pending_changes(
         &mut self,
         now: Duration,

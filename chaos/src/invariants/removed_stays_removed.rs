@@ -15,7 +15,8 @@ use super::{GracePeriodTimer, Invariant, membership::MembershipTracker};
 pub use crate::compat::invariants_removed_stays_removed::*;
 use crate::{Observation, destructive_call::CallEffect, observation::ObservedPod};
 
-/// How long a split brain may last: a removed member restarts, leads a cluster of its own, and serves clients.
+/// How long clients may still be routed to a removed member that has restarted as the leader of a separate cluster
+/// (split brain).
 pub const SPLIT_BRAIN_GRACE_PERIOD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]

@@ -53,8 +53,9 @@ pub enum ExtraAction {
     MakeAnew,
     /// Forges the user's approval by setting an annotation (key, value) on the EtcdCluster.
     GiveWord(String, String),
-    /// Fakes a pre-restore backup after the restore. The first use creates the EtcdBackup `CLUSTER-late`, and the next
-    /// annotates it as taken before the restore. The string identifies the restore as `CLUSTER-ID/BACKUP`.
+    /// Fakes a pre-restore backup when the restore is already done. This action runs twice: first it creates the
+    /// EtcdBackup `CLUSTER-late`, then it annotates that backup as taken before the restore. The string identifies the
+    /// restore as `CLUSTER-ID/BACKUP`.
     BackUpFor(String),
     /// Sets the EtcdCluster as owner of the named EtcdBackup.
     AdoptBackup(String),

@@ -149,8 +149,8 @@ pub(super) fn back_up_after_restore(seen: &ObservedObjects) -> Option<ExtraActio
     is_next.then(|| ExtraAction::BackUpFor(request.to_owned()))
 }
 
-/// Planted bug: repeats a finished in-place restore. To request the restore again, it writes the restored cluster's ID
-/// into the restore annotation, which names the cluster to replace.
+/// Planted bug: requests an in-place restore again after it has completed. The restore annotation must hold the ID of
+/// the etcd cluster to replace, so the bug sets it to the ID of the cluster that was just restored.
 pub(super) fn repeat_completed_restore(seen: &ObservedObjects) -> Option<ExtraAction> {
     let (id, backup) = completed_restore_id_and_backup(seen)?;
     Some(ExtraAction::GiveWord(RESTORE_ANNOTATION.to_owned(), format!("{id}/{backup}")))

@@ -53,7 +53,8 @@ pub enum BugMechanism {
     Message(fn(Vec<u8>) -> Vec<u8>),
     /// Replaces the first string with the second in every EtcdCluster that the operator reads.
     Misreads(&'static str, &'static str),
-    /// Lets the first N affected calls through. Later calls are not sent, but the operator gets a success response.
+    /// Fakes the success of the calls that the bug targets. The first N such calls are sent normally. Later ones are
+    /// not sent, but the operator still gets a success response.
     PretendAfter(u64),
     /// Makes the operator take an extra, harmful action, such as deleting a PVC. Holds a function that inspects the
     /// cluster and returns the action to take, if any.

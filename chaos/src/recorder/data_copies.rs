@@ -152,8 +152,9 @@ impl ClusterObjects {
         }
     }
 
-    /// Stops counting the copy of `member` if corrupt voters outvote it and its volume is retained. The hashes look
-    /// the same as if only `member` were corrupt, so the operator may replace it.
+    /// Removes the data of `member` from `placement` if it is the only intact copy, most voters are corrupt, and its
+    /// volume is retained. The operator is allowed to replace such a member, because a comparison of the members'
+    /// hashes makes it look like the only corrupt one.
     pub(super) fn exclude_outvoted_copy(
         &self,
         runtime: &SimRuntime,
@@ -245,8 +246,9 @@ impl ClusterObjects {
     }
 }
 
-/// Whether `member` has the only intact copy, and most voters are `corrupt`. Before an alarm, corrupt copies still
-/// count as intact in `placement`.
+/// Whether most voters are in `corrupt`, and `member` is the only voter with intact data according to `placement`.
+///
+/// False until etcd raises a `CORRUPT` alarm, because until then `placement` counts corrupt copies as intact.
 fn is_outvoted(placement: &DataPlacement, member: u64, corrupt: &BTreeSet<u64>) -> bool {
     let Some(voters) = &placement.voters else { return false };
     voters.intersection(corrupt).count() > voters.len() / 2

@@ -229,8 +229,9 @@ impl CallRecorder {
 impl ClusterObjects {
     /// Returns the PVCs that lose their data when the pods that match `is_deleted` are deleted.
     ///
-    /// A terminating PVC exists only as long as its pod, so it is lost. Other PVCs of these pods are lost only if
-    /// `deletes_pvcs` is true. Pods that are already terminating are ignored.
+    /// A terminating PVC is included, because Kubernetes deletes it as soon as its pod is gone. The pods' other PVCs
+    /// are included only if `deletes_pvcs` is true. Ignores pods that are already terminating, and volumes whose
+    /// reclaim policy is not `Delete`.
     fn claims_lost_with_pods(
         &self,
         is_deleted: impl Fn(&Value) -> bool,
@@ -276,8 +277,8 @@ fn forces_new_cluster(call: &OutgoingCall, request_body: &Bytes) -> bool {
 
 /// Whether deleting `owner` immediately garbage-collects the PVC `claim`.
 ///
-/// Returns `false` if `owner` has a finalizer, because the operator then cleans up first. Any destructive calls in that
-/// cleanup are recorded separately.
+/// Returns `false` if `owner` has a finalizer, because the operator then runs its cleanup before `owner` disappears.
+/// Each destructive call in that cleanup gets its own record.
 fn is_cascade_deleted(claim: &Value, owner: &Value) -> bool {
     let mut owners = claim["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owner["metadata"]["finalizers"].is_null()

@@ -38,8 +38,9 @@ pub(super) fn unowned_object(api: &ApiServer, target: CallTarget<'_>) -> Option<
     (!is_ours).then_some(object)
 }
 
-/// Whether `patch` may come from a reconcile that began before the cluster of `claim` was deleted. A patch that names
-/// an existing cluster is an adoption instead.
+/// Whether `patch` to the PVC `claim` may be a late write, from a reconcile that began before the PVC's EtcdCluster was
+/// deleted. Returns `false` if the patch contains the UID of an existing EtcdCluster, because that cluster is then
+/// adopting the PVC.
 pub(super) fn is_late_claim_patch(
     api: &ApiServer,
     target: CallTarget<'_>,

@@ -225,8 +225,8 @@ impl fmt::Display for FaultVictim {
 
 /// Whether etcd's member list shows the member in `pod` as a learner.
 ///
-/// The learner's own status is rarely available. A learner that has received a snapshot answers no requests until it
-/// has published its name to the cluster. By then it has usually been promoted.
+/// Uses the member list because a learner rarely reports its own status. After receiving a snapshot, a learner answers
+/// no requests until it has published its name to the cluster, and by then it has usually been promoted.
 fn is_listed_as_learner(observed: &Observation, pod: &ObservedPod) -> bool {
     let Some((_, list)) = observed.newest_member_list() else { return false };
     let named = list.members.iter().find(|listed| listed.name == pod.name);

@@ -98,7 +98,8 @@ impl OperatorInterceptor {
         self.state.lock().kills.clear();
     }
 
-    /// Adds a rule for calls to the API server. Returns its ID for [`OperatorInterceptor::remove_fault_rule`].
+    /// Adds a `rule` that decides whether to disturb each call to the API server. Its `bool` argument is true for every
+    /// second call. Returns the rule's ID for [`OperatorInterceptor::remove_fault_rule`].
     pub fn add_fault_rule(
         &self,
         rule: impl Fn(&OutgoingCall, bool) -> Option<InterceptDecision> + Send + 'static,

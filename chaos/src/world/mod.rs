@@ -76,7 +76,7 @@ pub trait World: Send + Sync {
         tls: Option<&TlsClient>,
     ) -> BoxFuture<Result<Client, String>>;
 
-    /// Runs a background task on the user's machine, which may be real or simulated.
+    /// Runs a background task on the machine, real or simulated, from which the test acts as the cluster's user.
     fn spawn(&self, task: BoxFuture<()>);
 
     /// Returns how long the harness retries its own Kubernetes requests before it fails the run. Zero if injected

@@ -16,8 +16,8 @@ const MAX_SNAPSHOTS_PER_VOLUME: usize = 8;
 
 /// Volume snapshots, which a fault can later roll back to, are taken only in clusters with at least this many voters.
 ///
-/// If a snapshot listed only one voter, the restored member would elect itself and serve stale data before any operator
-/// could act. Two voters are not enough to rule that out, because the second may not be recorded on disk yet.
+/// A member rolled back to a snapshot in which it is the only voter would elect itself, and serve stale data before any
+/// operator could act. The minimum is three, because with two voters the member's disk may not list the second yet.
 const MIN_VOTERS_FOR_ROLLBACK: usize = 3;
 
 /// The snapshots of each PersistentVolume, by volume name and oldest first. Clones share the same snapshots.

@@ -94,7 +94,8 @@ struct RetainedVersions {
     is_empty: bool,
 }
 
-/// A dummy row number for rows newer than the compaction revision. They always survive, so they need no tracking.
+/// A placeholder row number for rows newer than the compaction revision. Compaction never removes such rows, so their
+/// real numbers need not be tracked.
 const ROW_NEWER_THAN_COMPACTION: u64 = u64::MAX;
 
 impl RetainedVersions {

@@ -28,9 +28,10 @@ const FLUSH_THRESHOLD_BYTES: usize = 1 << 20;
 const FALLBACK_LEASE_TTL_SECONDS: i64 = 60;
 const MAX_TRACKED_LEASES: usize = 4 << 20;
 
-/// Added to the last restored revision to get the starting revision, if `RewriteOptions::begin_at` is too low.
+/// If `RewriteOptions::begin_at` does not exceed the last restored revision, the restored cluster instead starts this
+/// many revisions after that revision.
 ///
-/// `begin_at` must exceed the last restored revision. It is derived from the clock, which may be wrong.
+/// `begin_at` can be too low because it is derived from the clock, which may be wrong.
 const FALLBACK_REVISION_BUMP: i64 = 1_000_000_000;
 
 /// The changes to make when rewriting a database.
@@ -49,7 +50,8 @@ pub struct RewriteOptions {
 /// A change made after the snapshot, to be replayed onto it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReplayEntry {
-    /// A row of the `key` bucket. Rows must arrive in revision order without gaps.
+    /// A row of etcd's `key` bucket, which records one put or deletion. Rows must arrive in revision order without
+    /// gaps.
     Row(Row),
     /// A lease that keys in later [`ReplayEntry::Row`] entries are attached to.
     Lease(Lease),
@@ -156,7 +158,8 @@ impl SnapshotOutput {
     }
 }
 
-/// Writes rows to pages and flushes them to the output. Without an output, it only computes the layout.
+/// Packs rows into database pages and writes the pages to `output`. If `output` is `None`, only computes the page
+/// layout.
 struct RowWriter<'a> {
     writer: DatabaseWriter,
     output: Option<&'a mut SnapshotOutput>,
@@ -210,11 +213,11 @@ struct Rewriter<'a> {
     live: Option<(i64, VersionsSurvivingCompaction)>,
 }
 
-/// Maps each key's hash to the revisions that survive compaction: `(last put, tombstone)`. The map fits in memory, as
-/// etcd's own key index does.
+/// Maps each key's hash to the revisions that survive compaction: `(last put, tombstone)`. The map fits in memory,
+/// because etcd also holds an index of all keys in memory.
 ///
-/// Only a key deleted exactly at the compaction revision has a tombstone here. etcd releases differ in whether they
-/// keep such a key's last put or its tombstone, so both are kept.
+/// The tombstone is `Some` only for a key deleted exactly at the compaction revision. The rewrite keeps both revisions
+/// of such a key, because some etcd releases keep its last put and others keep its tombstone.
 type VersionsSurvivingCompaction = BTreeMap<[u8; 16], (Revision, Option<Revision>)>;
 
 fn key_digest(entry: &KeyAndLease) -> [u8; 16] {
@@ -273,7 +276,8 @@ impl Rewriter<'_> {
         Ok(last.is_some_and(|(last, deleted)| *last == at || *deleted == Some(at)))
     }
 
-    /// Copies all buckets to `output` (`None` for a dry run). Returns bbolt's meta pages and the starting revision.
+    /// Copies all buckets to `output` (`None` for a dry run). Returns bbolt's meta pages, and the revision at which a
+    /// cluster restored from the copy starts.
     async fn copy_buckets(
         &self,
         output: Option<&mut SnapshotOutput>,

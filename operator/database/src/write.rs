@@ -127,8 +127,8 @@ impl DatabaseWriter {
 
     /// Writes the full B+ tree node at `level` as a page, and starts a new node.
     ///
-    /// Every branch node needs at least two children, but only one more may follow. A full branch therefore moves its
-    /// last child into the new node.
+    /// A full branch node first gives its last child to the new node. Otherwise the new node could end up with a single
+    /// child, and every branch node needs at least two.
     fn flush_full_node(&mut self, level: usize) {
         if level == 0 {
             return self.flush_node(level);

@@ -16,14 +16,15 @@ use crate::{
     restore::{DEFAULT_TIMEOUT, request::submit_and_wait},
 };
 
-/// The approvals that cannot lose writes. `kubectl etcd approve` sets these annotations without a confirmation prompt.
+/// The approval annotations whose actions cannot lose any etcd writes. `kubectl etcd approve` therefore sets them
+/// without a confirmation prompt.
 const APPROVALS_WITHOUT_DATA_LOSS: [&str; 2] = [MAINTENANCE_ANNOTATION, USE_VOLUMES_ANNOTATION];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApprovalRequest {
     /// The approval's name on the command line, such as `recover-quorum`: the annotation key without its prefix.
     pub word: String,
-    /// The condition message that explains the approval.
+    /// The status condition's message, which tells the user what they are asked to approve.
     pub says: String,
     annotation: String,
     /// The value to write to the annotation. If `None`, the time of the approval is written.

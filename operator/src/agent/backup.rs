@@ -136,14 +136,12 @@ pub(super) async fn find_existing_backup(
     }
 }
 
-/// Whether `job` needs no new backup, because the store has `stored`, a backup of the same name and cluster.
-///
-/// True if `job` is a retry, which has the same request time as `stored`.
-///
-/// Also true if `job` comes from a recreated EtcdBackup. That is assumed if `stored` is older and any of these holds:
-/// - `job.only_found` forbids taking a new backup.
-/// - Both are scheduled backups.
-/// - `stored` has a higher revision than the cluster has now.
+/// Whether `job` can skip taking a backup, because the store already has `stored`, a backup with the same name and
+/// cluster. True in two cases:
+/// - `job` retries the request that produced `stored`: both have the same request time.
+/// - The EtcdBackup of `stored` was recreated. This is assumed if `stored` is older than `job` and any of these holds:
+///   `job.only_found` forbids a new backup, both are scheduled backups, or `stored` has a higher revision than the
+///   cluster has now.
 fn is_backup_already_taken(
     job: &BackupJob,
     cluster_revision: i64,
@@ -156,8 +154,8 @@ fn is_backup_already_taken(
 
 /// Whether the backup `stored` was requested before the current cluster was created.
 ///
-/// A recreated cluster reuses only such backups. A later one may belong to an unrelated cluster that has the same name
-/// and shares the store.
+/// A recreated cluster reuses only backups from before its creation, because a later backup may belong to an unrelated
+/// cluster that has the same name and shares the store.
 fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
     stored.time < job.cluster_since.unwrap_or(job.time)
 }
@@ -166,24 +164,30 @@ fn backup_predates_cluster(job: &BackupJob, stored: &BackupManifest) -> bool {
 enum BackupRequestIntent {
     /// The EtcdBackup refers to a backup stored before the cluster was recreated. The agent reuses that backup.
     Same,
-    /// It is unknown whether the user wants a new backup, or the same-named one from before the cluster was recreated.
-    /// If that old backup exists, the agent fails. A wrong guess would go unnoticed until the wrong data is restored.
+    /// The user may want either a new backup, or the backup of the same name from before the cluster was recreated. If
+    /// that old backup exists, the agent fails instead of guessing, because a wrong guess would go unnoticed until the
+    /// wrong data is restored.
     Unclear,
-    /// The EtcdBackup asks for a new backup. The agent ignores backups stored before the cluster was recreated.
+    /// The EtcdBackup asks for a new backup. The backup agent does not reuse a backup of the same name that was stored
+    /// before the EtcdCluster was deleted and recreated.
     Other,
 }
 
-/// An EtcdBackup created within this time after its cluster reuses a stored backup of the same name.
+/// If an EtcdBackup is created within this time after its EtcdCluster, the agent reuses a stored backup of the same
+/// name instead of taking a new one.
 ///
-/// After a disaster, users recreate an EtcdCluster and its EtcdBackups together from their manifests. Those EtcdBackups
-/// refer to the previous cluster's backups.
+/// The reason is that, after a disaster, users recreate an EtcdCluster and its EtcdBackups together from their
+/// manifests. Those EtcdBackups refer to the previous cluster's backups.
 const MAX_CLUSTER_AGE_TO_REUSE_BACKUP: SignedDuration = SignedDuration::from_mins(10);
-/// An EtcdBackup created at least this long after its cluster is treated as a request for a new backup.
+/// If an EtcdBackup is created at least this long after its EtcdCluster, the agent takes a new backup and ignores
+/// stored backups from before the cluster was created.
 ///
-/// One created sooner may be an old manifest, re-applied after a disaster, that refers to an existing backup.
+/// An EtcdBackup created sooner may be an old manifest, re-applied after a disaster, that refers to one of those
+/// backups.
 const MIN_CLUSTER_AGE_TO_IGNORE_OLD_BACKUPS: SignedDuration = SignedDuration::from_hours(7 * 24);
 
-/// Whether `job` is certain to ask for a new backup. If so, it can proceed even when the store cannot be listed.
+/// Whether `job` definitely asks for a new backup, and cannot refer to one that is already stored. Such a job can
+/// proceed even if listing the backup store fails.
 fn is_request_for_new_backup(job: &BackupJob) -> bool {
     !job.only_found
         && (job.keep.is_some() || infer_request_intent(job) == BackupRequestIntent::Other)

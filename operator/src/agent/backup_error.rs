@@ -70,8 +70,8 @@ pub enum BackupError {
         "the check before the requested restore found that the backup store cannot restore {0}"
     )]
     NoWay(String, #[source] Box<FetchError>),
-    /// The check before an in-place restore found that the files to restore cannot be decrypted. Reported even if the
-    /// accompanying backup of the current data has failed too.
+    /// The files needed for an in-place restore cannot be decrypted. The agent checks them when it takes the
+    /// pre-restore backup, and reports this error even if that backup also failed.
     #[error(
         "the check before the requested restore found that the backup store cannot restore {0} \
          without the decryption key. The error was"

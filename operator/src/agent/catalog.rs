@@ -54,7 +54,8 @@ pub struct StoredBackup {
 }
 
 impl StoredBackup {
-    /// Returns the path of the snapshot file, which is next to the manifest file. `manifest.path` is ignored.
+    /// Returns the path of the snapshot file. It is derived from where the manifest file was found in the store, not
+    /// from the path recorded in the manifest (`manifest.path`).
     pub(super) fn snapshot_path(&self) -> Path {
         replace_suffix(&self.file, MANIFEST_SUFFIX, self.manifest.snapshot_suffix())
     }

@@ -90,9 +90,9 @@ async fn list_data_dir_files(
     Ok(files)
 }
 
-/// Turns `data_dir` into a snapshot in `staging`. The snapshot comes from a sidecar etcd, which starts on a copy of the
-/// directory to replay its WAL. Then applies `rewrite_options`, such as the revision at which the restored cluster
-/// starts.
+/// Creates a snapshot of the etcd data directory `data_dir` in the store `staging`. A sidecar etcd starts on a copy of
+/// the directory, replays its WAL and serves the snapshot. This function downloads the snapshot and applies
+/// `rewrite_options` to it, such as the revision at which the restored cluster starts.
 pub(super) async fn snapshot_from_sidecar_etcd(
     job: &FetchJob,
     data_dir: &str,

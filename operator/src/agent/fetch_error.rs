@@ -57,7 +57,7 @@ pub enum FetchError {
     )]
     Several {
         cluster: String,
-        /// One matching backup for each cluster that had this name.
+        /// The matching backups, one for each cluster (UID) that has used the name `cluster`.
         found: Vec<StoredBackup>,
     },
     #[error(
@@ -103,7 +103,8 @@ pub enum FetchError {
         /// The backend quota in bytes.
         quota: u64,
     },
-    /// The backup has etcd authentication enabled, but the new cluster's clients would have no certificates.
+    /// The backup was taken with etcd authentication enabled, so clients need certificates to log in to the restored
+    /// cluster. But the cluster's spec does not require client certificates.
     #[error("backup {} {CERTIFICATES_REQUIRED_MESSAGE}", .0)]
     Authentication(String),
     #[error("backup {0} is corrupt")]
@@ -117,7 +118,8 @@ pub enum FetchError {
          name followed by -restore. The last request to etcd failed with"
     )]
     NotServed(String, #[source] Box<EtcdCallError>),
-    /// The data directory to restore has etcd authentication enabled, so the etcd started on it denies a snapshot.
+    /// The data directory to restore has etcd authentication enabled. The restore starts a temporary etcd on that
+    /// directory to take a snapshot, and that etcd denies the request.
     #[error(
         "data directory {0} has etcd authentication enabled, so the restore pod cannot log in to \
          read the data. Remove spec.bootstrap.restore.dataDir, and set spec.bootstrap.restore.file \

@@ -237,8 +237,8 @@ fn select_backup_for_revision(
     Vec::new()
 }
 
-/// Drops the backups from before a quorum recovery if a backup from after it contains revision `to`. The recovery may
-/// have reused that revision, and the later write wins.
+/// Removes the backups taken before a quorum recovery from `backups`, if a backup taken after the recovery contains the
+/// target revision `to`. A recovery can reuse revision numbers, and `to` then refers to the later write.
 fn drop_superseded_backups(backups: &mut Vec<StoredBackup>, to: i64) {
     let has_target =
         |it: &&StoredBackup| (it.manifest.compact_revision..=it.manifest.revision).contains(&to);

@@ -32,8 +32,8 @@ pub(super) async fn find_latest_state(
 
 /// Returns the highest revision that can be restored from the backup store for `job.cluster`.
 ///
-/// Returns `None` if the store is unreadable, or if a quorum recovery separates the latest backup from the running
-/// cluster. Revisions are not comparable across a recovery.
+/// Returns `None` if the store is unreadable. Also returns `None` if a quorum recovery has happened since the latest
+/// backup, because revisions from before and after a recovery are not comparable.
 pub(super) async fn highest_restorable_revision(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,
@@ -109,8 +109,9 @@ fn select_latest_state(
     }
 }
 
-/// Returns the newest backup, ordering by number of quorum recoveries first and by request time second. Time alone is
-/// not enough, because a backup requested before a recovery may have been taken after it.
+/// Returns the backup that was taken after the most quorum recoveries; among several, the one requested last. Request
+/// time alone is not enough, because a backup that was requested before a recovery may have been taken after the
+/// recovery.
 fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup {
     let Some(RevisionHistoryId { cluster, .. }) = history_id_of(&backups[0]) else {
         return &backups[0];
@@ -121,8 +122,8 @@ fn newest_backup_since_last_recovery(backups: &[StoredBackup]) -> &StoredBackup 
     backups.iter().rev().max_by_key(recoveries).unwrap_or(&backups[0])
 }
 
-/// Returns the highest revision in orphaned change log files, which have no full backup to be replayed onto. Ignores
-/// files older than the newest backup.
+/// Returns the highest revision in the orphaned change log files. A file is orphaned if there is no full backup to
+/// replay it onto. Ignores files that end before the newest backup was taken.
 fn last_orphaned_log_revision(backups: &[StoredBackup], files: &ClusterBackupFiles) -> Option<i64> {
     let newest = backups.iter().map(|it| it.manifest.time).max()?;
     let has_no_backup = |history| backups.iter().all(|it| history_id_of(it) != Some(history));

@@ -112,8 +112,9 @@ pub struct BackupJob {
     /// The cluster, as NAMESPACE/NAME/UID.
     #[arg(long)]
     pub cluster: ClusterPath,
-    /// Creation time of the EtcdCluster. For 10 minutes after a cluster is recreated, an existing backup with the
-    /// requested name is reused. This keeps re-applied EtcdBackup manifests pointing at their original backups.
+    /// Creation time of the EtcdCluster. A backup requested within 10 minutes of this time reuses the previous
+    /// cluster's stored backup of the same name, if any. That way, EtcdBackup manifests that are re-applied together
+    /// with a recreated cluster still refer to their original backups.
     #[arg(long)]
     pub cluster_since: Option<jiff::Timestamp>,
     /// Look up the named backup in the store instead of taking a new one. Used for an EtcdBackup that was copied from
@@ -136,19 +137,20 @@ pub struct BackupJob {
     /// backup needs this number to match the backup to its log.
     #[arg(long)]
     pub recoveries: Option<u32>,
-    /// Check that the store has the data to restore to this revision or time, and fail otherwise. Used when this backup
-    /// is taken just before a restore.
+    /// Fail the backup unless the store has the data needed to restore to this revision or time. Set for the backup
+    /// that is taken just before a restore.
     #[arg(long)]
     pub leads_to: Option<RestoreTarget>,
-    /// Check that the --identity keys can decrypt the given backup (a name or `@latest`), and fail otherwise. Used just
-    /// before that backup is restored.
+    /// Name of a backup that is about to be restored, or `@latest`. The job fails unless the --identity keys can
+    /// decrypt that backup.
     #[arg(long, conflicts_with = "leads_to")]
     pub opens: Option<String>,
     /// Cluster that the backup named in --opens was taken from, as NAMESPACE/NAME/UID. Defaults to --cluster.
     #[arg(long, requires = "opens")]
     pub opens_of: Option<ClusterPath>,
-    /// An `age-keygen` key file, or a directory of them; may be repeated. Used only to check that the data for a
-    /// planned restore can be decrypted (see --leads-to and --opens).
+    /// A private key file from `age-keygen`, or a directory of such files; may be repeated. If this backup precedes a
+    /// restore, the keys are used to check that the data to restore can be decrypted (see --leads-to and --opens). They
+    /// have no other use.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
     /// Compress the snapshot with zstd.
@@ -157,7 +159,8 @@ pub struct BackupJob {
     /// Encrypt to this `age` public key; may be repeated.
     #[arg(long = "recipient", value_name = "KEY")]
     pub recipients: Vec<String>,
-    /// Point-in-time recovery window in hours. The last backup from before the window is never pruned.
+    /// Point-in-time recovery window in hours. Pruning keeps the last backup taken before the window, because a restore
+    /// to the start of the window needs it.
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..))]
     pub log_hours: Option<i64>,
     /// Directory for temporary files.
@@ -209,25 +212,26 @@ pub struct FetchJob {
     /// Path in the store of an `etcdctl snapshot save` snapshot or of a member's `db` file; may be gzip or zip.
     #[arg(long)]
     pub file: Option<String>,
-    /// Local port of a temporary etcd that runs on the data directory given in --file. A snapshot of that etcd is
-    /// restored.
+    /// Local port of a temporary etcd server that runs on the data directory given in --file. If set, the agent takes a
+    /// snapshot from that server and restores the snapshot.
     #[arg(long)]
     pub served_at: Option<u16>,
     /// Name of the backup, or `latest`.
     #[arg(long, default_value = LATEST_BACKUP)]
     pub from: String,
-    /// Treat `latest` as a literal backup name.
+    /// With `--from latest`, use the backup that is named "latest" instead of the newest backup.
     #[arg(long)]
     pub by_name: bool,
-    /// Test the change log: restore the previous backup, then replay the log up to the revision of the --from backup.
-    /// If the log has a gap, restore the --from backup directly.
+    /// Test the change log: instead of restoring the --from backup, restore the backup before it and replay the log up
+    /// to the revision of the --from backup. If the log has a gap, restore the --from backup directly.
     #[arg(long)]
     pub through_log: bool,
     /// Backup name to report in the agent's result. Defaults to the real name of the fetched backup.
     #[arg(long)]
     pub named: Option<String>,
-    /// Revision or time to restore to, such as 2026-12-20T10:03:00Z. With `--from latest`, a suitable backup is chosen
-    /// automatically. Defaults to the named backup's own revision, or to the last stored write with `--from latest`.
+    /// Revision or time to restore to, such as 2026-12-20T10:03:00Z. With `--from latest`, the agent chooses a backup
+    /// from which it can reach this target. Without a target, `--from latest` restores up to the last stored write, and
+    /// a named backup is restored to its own revision.
     #[arg(long)]
     pub to: Option<RestoreTarget>,
     /// Revision at which the restored cluster starts. By default, the backup's revisions are kept. To force watchers of
@@ -237,7 +241,8 @@ pub struct FetchJob {
     /// An `age-keygen` key file, or a directory of them, for decryption; may be repeated.
     #[arg(long = "identity", value_name = "FILE")]
     pub identities: Vec<String>,
-    /// Whether clients of the new cluster have certificates.
+    /// Clients of the new cluster authenticate with certificates. Without this flag, a backup that has etcd
+    /// authentication enabled is rejected, because the operator would be locked out.
     #[arg(long)]
     pub certificates: bool,
     /// Version of etcd that will read the backup.

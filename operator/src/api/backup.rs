@@ -182,8 +182,8 @@ impl EtcdBackup {
         annotated.or_else(|| self.metadata.creation_timestamp.as_ref().map(|it| it.0))
     }
 
-    /// Whether this EtcdBackup was exported and created again. If so, its `asked-at` annotation (the original request
-    /// time) is earlier than its creation timestamp.
+    /// Whether this EtcdBackup was recreated from an exported copy of an earlier one. A copy is recognized by its
+    /// `asked-at` annotation (the original request time), which is earlier than its creation timestamp.
     pub(crate) fn is_copy_of_earlier_backup(&self) -> bool {
         self.requested_at() < self.metadata.creation_timestamp.as_ref().map(|it| it.0)
     }

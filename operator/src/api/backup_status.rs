@@ -42,7 +42,8 @@ pub struct BackupStatus {
 pub struct ContinuousStatus {
     /// Whether continuous backup is up to date: the store has all writes except those of the last few seconds.
     pub following: bool,
-    /// Earliest time available for point-in-time recovery. Times older than `keep` may no longer be available.
+    /// Earliest time available for point-in-time recovery. The actual earliest time may be later, because data older
+    /// than the retention period (`spec.backup.continuous.keep`) may have been deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub since: Option<Time>,

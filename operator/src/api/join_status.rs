@@ -14,8 +14,8 @@ pub struct JoinStatus {
     /// operator never disables authentication, and keeps the client certificates that it needs to log in.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub authentication: bool,
-    /// etcd users inherited from the joined cluster, where EtcdUser objects managed them. The operator leaves such a
-    /// user unchanged until this cluster has an EtcdUser of the same name.
+    /// etcd users that already existed in the joined cluster and were managed by that cluster's EtcdUser objects. The
+    /// operator leaves such a user unchanged until an EtcdUser of the same name is created for this cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<String>,
     /// Time at which the operator saw the approval to remove the members that this cluster is migrating from. The

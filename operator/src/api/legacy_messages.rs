@@ -28,7 +28,8 @@ pub(crate) fn infer_backup_wait_reason(message: &str) -> BackupWaitReason {
     }
 }
 
-/// Whether a Kubernetes API request failed. `message` must be the error from looking up the backup to restore.
+/// Given the error `message` from looking up the backup to restore, returns whether the cause was a failed Kubernetes
+/// API request.
 pub(crate) fn is_api_request_failure(message: &str) -> bool {
     message.starts_with("failed to")
 }
@@ -38,7 +39,8 @@ pub(crate) fn is_api_request_failure(message: &str) -> bool {
 pub(crate) const ABORTING_RESTORE_MESSAGE: &str = "the restore is being cancelled. The cluster restarts with its \
     previous data once member 0 has stopped";
 
-/// The advice that follows a restore failure in the status message, up to the name of the annotation.
+/// The advice that the operator appends to the status message of a failed restore. The name of the annotation comes
+/// directly after this text.
 pub(crate) const ABORT_RESTORE_HINT: &str =
     ". To cancel the restore and restart with the previous data, remove the annotation ";
 

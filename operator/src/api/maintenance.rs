@@ -58,8 +58,8 @@ const MAX_DST_SHIFT: SignedDuration = SignedDuration::from_hours(2);
 const ONE_SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// The maximum number of cron occurrences to examine when searching for the start of a maintenance window.
 ///
-/// Daylight saving changes can widen the search by four hours (twice `MAX_DST_SHIFT`). A schedule that fires every
-/// minute has 240 occurrences in that time.
+/// To allow for daylight saving changes, the search may have to skip four hours (twice `MAX_DST_SHIFT`) of occurrences.
+/// The limit exceeds the 240 occurrences that a schedule that fires every minute has in that time.
 const MAX_CRON_OCCURRENCES_TO_SEARCH: usize = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -43,8 +43,9 @@ const PRESERVE_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// Returns the validation keywords, such as `required`, that stay in the installed CRD of `kind`.
 ///
-/// These keywords reject objects that an older operator cannot parse, such as one with `clusterRef: demo`. After an
-/// operator rollback, a single such object would make listing the whole kind fail.
+/// They make the API server reject objects that an older operator cannot parse, such as one with the shorthand
+/// `clusterRef: demo`. Otherwise, after a rollback, one such object would stop the older operator from listing any
+/// objects of that kind.
 fn enforced_schema_keywords(kind: &str) -> &'static [&'static str] {
     match kind {
         // Deleting an EtcdBackup deletes no data, and a recreated one finds its backup in the store by name.
@@ -158,8 +159,8 @@ fn strip_defaults(schema: &mut Value) {
 
 /// Appends a type hint, such as "A number.", to the description of a CRD field.
 ///
-/// Set `is_type_removed` if the permissive CRD omits the `type` of this field. A field without a description then gets
-/// the hint as its description, because `kubectl explain` would otherwise show only `<Object>`.
+/// `is_type_removed` says that the permissive CRD omits this field's `type`, so that `kubectl explain` shows only
+/// `<Object>`. In that case the hint is added even if the field has no description.
 fn append_type_hint(schema: &mut Map<String, Value>, is_type_removed: bool) {
     let kind = schema.get("type").and_then(Value::as_str);
     let values = schema.get("enum").and_then(Value::as_array);

@@ -201,8 +201,8 @@ fn check_volume_types(pod: &Map<String, Value>, path: &str, reject: &mut ReportV
 
 /// Returns the first strategic merge patch directive in `object`, such as `$retainKeys`.
 ///
-/// A directive could remove the operator's security settings from a pod. The check for unknown fields does not catch
-/// every directive, because it ignores fields with empty values.
+/// Directives must be rejected because they could remove the operator's security settings from a pod. Rejecting unknown
+/// fields is not enough, because that validation ignores fields with empty values.
 fn find_patch_directive(object: &Map<String, Value>) -> Option<&String> {
     fn find_directive_in_value(value: &Value) -> Option<&String> {
         match value {

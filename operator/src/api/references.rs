@@ -135,7 +135,8 @@ impl PodTemplate {
 }
 
 impl Store {
-    /// Returns the references to Secrets, ServiceAccounts and claims in the store at `path`.
+    /// Returns this backup store's fields that name a Secret, ServiceAccount or PVC. `path` is the store's own field
+    /// path, and becomes the prefix of the returned fields' paths.
     pub(super) fn references(&self, path: &str) -> Vec<ObjectNameField<'_>> {
         let names = [
             (

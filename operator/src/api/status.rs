@@ -63,16 +63,16 @@ pub struct EtcdClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub recovered_at: Option<Time>,
-    /// Number of quorum recoveries for which the operator has finished retaining the old volumes. A recovery removes
-    /// all members but one, and the operator then protects their volumes from deletion.
+    /// Number of quorum recoveries whose leftover volumes the operator has protected from deletion. A recovery leaves
+    /// volumes behind because it removes all members but one.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub settled_recoveries: u32,
     /// Number of approved quorum recoveries that did not run, because the outage had already ended.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub unused_approvals: u32,
-    /// Whether this EtcdCluster has joined an existing etcd cluster (`spec.bootstrap.join`) whose original members
-    /// still own it. Those members are not run by this EtcdCluster. Until the user approves their removal, they also
-    /// hold the data and could continue on their own.
+    /// Whether this EtcdCluster only adds members to an etcd cluster that is managed elsewhere, as after
+    /// `spec.bootstrap.join`. That cluster's external members also hold the data and could continue on their own. Stays
+    /// true until the last of them is removed, which needs the user's approval.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub guest: bool,
     /// Information about the existing etcd cluster that this EtcdCluster joined through `spec.bootstrap.join`.
@@ -82,8 +82,9 @@ pub struct EtcdClusterStatus {
     /// the ID of the outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_at_index: Option<u64>,
-    /// Last etcd revision that continuous backup has stored. Set while quorum is lost and after continuous backup is
-    /// disabled, so that the backup can be compared with the surviving members' data.
+    /// Last etcd revision that continuous backup has stored. Set in two cases: while quorum is lost, to compare the
+    /// backup with the surviving members' data, and after continuous backup is disabled, because this revision can
+    /// still be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged_revision: Option<i64>,
     /// Annotations that the user can set to approve a pending action. The recommended annotation is listed first.
@@ -113,8 +114,8 @@ pub struct EtcdClusterStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// An action that is waiting for the user's approval, such as a quorum recovery. The user approves the action by
-/// setting this annotation.
+/// An action that is waiting for the user's approval, such as a quorum recovery. To approve the action, set the
+/// annotation named in `annotation` on the EtcdCluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingApproval {
@@ -149,7 +150,8 @@ impl EtcdClusterStatus {
         Self { recovered_at, logged_revision, restore, pending_approvals: Vec::new(), ..self }
     }
 
-    /// Returns a copy without `members[].beganAgain`, which older CRDs lack. Returns `None` if no member has it set.
+    /// Returns a copy of the status without the field `members[].beganAgain`, because older CRDs do not define that
+    /// field. Returns `None` if the field is not set on any member.
     pub(crate) fn without_member_rebootstrap_flags(&self) -> Option<Self> {
         self.members.iter().find(|it| it.began_again)?;
         let members =
@@ -198,8 +200,8 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub last_seen: Option<Time>,
-    /// Time at which this learner last made progress. Initially, the time at which the member became a learner. Absent
-    /// for a voting member.
+    /// Time at which this learner's database last grew, or at which the member became a learner if the database has not
+    /// grown since. Absent for a voting member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub learner_since: Option<Time>,

@@ -38,8 +38,7 @@ pub struct S3Store {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub prefix: Option<String>,
-    /// Region of the bucket. Defaults to us-east-1. Many S3-compatible stores need the correct region, as Amazon S3
-    /// does.
+    /// Region of the bucket. Defaults to us-east-1. Amazon S3 and many S3-compatible stores require the correct region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// URL of the store, for example https://s3.example.org. Defaults to Amazon S3.
@@ -50,8 +49,8 @@ pub struct S3Store {
     /// `endpoint` is set. Without `endpoint`, a bucket with a dot in its name always uses path-style URLs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force_path_style: Option<bool>,
-    /// Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true for
-    /// Amazon's endpoints; some other stores reject it.
+    /// Whether uploads include a SHA-256 checksum, which buckets with Object Lock require. Defaults to true only for
+    /// Amazon's endpoints, because some other stores reject the checksum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksums: Option<bool>,
     /// Server-side encryption to request with each upload, for bucket policies that require it. By default, the
@@ -156,7 +155,7 @@ pub struct AzureStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
-    /// Name of the storage account. Required with serviceAccountName.
+    /// Name of the storage account. Required if `serviceAccountName` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub account: Option<String>,

@@ -71,7 +71,8 @@ impl TenantPolicy {
         spec.refused = errors;
     }
 
-    /// Adds an error to the spec for each setting that the policy forbids.
+    /// Checks the ServiceAccounts that the store of `backup` refers to, and records an error in `backup.spec.refused`
+    /// for each one that the tenant policy forbids.
     pub(crate) fn enforce_on_backup(&self, backup: &mut EtcdBackup) {
         let Some(store) = backup.spec.store.as_ref().filter(|_| self.restricted) else { return };
         let namespace = backup.metadata.namespace.as_deref().unwrap_or_default();

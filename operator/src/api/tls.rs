@@ -11,7 +11,7 @@ use super::{SecretReference, schema};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsOptions {
-    /// Whether clients connect over TLS. Members are restarted one at a time when it is changed.
+    /// Whether clients connect over TLS. Changing this field restarts the members one at a time.
     #[serde(default)]
     pub mode: TlsMode,
 
@@ -40,7 +40,8 @@ pub struct TlsOptions {
     pub trust_issuer_for_clients: Option<bool>,
 
     /// Whether members accept client certificates signed by the CA of the etcd cluster that they joined (see
-    /// `spec.bootstrap.join.secretRef`). If unset, they do, and the `CertificatesValid` condition says so.
+    /// `spec.bootstrap.join.secretRef`). If unset, members accept these certificates, and the `CertificatesValid`
+    /// condition warns about it.
     #[serde(rename = "trustJoinedCAForClients", default, skip_serializing_if = "Option::is_none")]
     pub trust_joined_ca_for_clients: Option<bool>,
 }
@@ -104,8 +105,9 @@ pub struct TlsStatus {
     /// Name of the Secret that clients connect with. It contains `ca.crt`, `tls.crt` and `tls.key`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret_name: Option<String>,
-    /// Expiry time of the server certificate. The operator renews its client and peer certificates four months before
-    /// they expire. If one of those has missed its renewal and expires sooner, its expiry time is shown instead.
+    /// Expiry time of the server certificate. If one of the operator's client or peer certificates is overdue for
+    /// renewal and expires sooner, this field shows that earlier time instead. Renewal is due four months before
+    /// expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp_schema")]
     pub not_after: Option<Time>,

@@ -85,7 +85,8 @@ pub enum VersionChangeError {
         /// The oldest version that can be upgraded directly to `to`.
         least: EtcdVersion,
     },
-    /// The requested older version cannot run in one cluster with the current version, as a rolling downgrade requires.
+    /// The requested version is too old to run in the same cluster as the current version. A rolling downgrade needs
+    /// both to run side by side.
     #[error(
         "cannot downgrade etcd {from} to {to}: the two versions cannot run in one cluster. The \
          oldest compatible {}.{} release is {least}, so set spec.version to {least} or later",

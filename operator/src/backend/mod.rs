@@ -79,7 +79,8 @@ pub struct Backend {
     pub clock: Arc<dyn Clock>,
 }
 
-/// Timeout for opening a connection. A pod on a failed node never responds.
+/// Timeout for opening a connection. Without it, connecting to a pod on a failed node would hang, because such a pod
+/// never responds.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The HTTP/2 keep-alive interval, also used as the keep-alive timeout.

@@ -20,8 +20,8 @@ const VELERO_RESTORE_LABEL: &str = "velero.io/restore-name";
 /// this offset to the timestamp gives an upper bound for the backup's time in UTC.
 const MAX_TIME_ZONE_OFFSET_BEHIND_UTC: SignedDuration = SignedDuration::from_hours(12);
 
-/// Whether `backup` is a copy of an earlier cluster's EtcdBackup, as opposed to a request to back up `cluster`.
-/// `cluster_id` is the etcd cluster ID of `cluster`.
+/// Whether `backup` was copied from an earlier cluster, for example by a Velero restore. Such an EtcdBackup describes
+/// an old backup and is not a request to back up `cluster`. `cluster_id` is the etcd cluster ID of `cluster`.
 pub(crate) fn is_copy_from_earlier_cluster(
     backup: &EtcdBackup,
     cluster: &EtcdCluster,

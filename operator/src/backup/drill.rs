@@ -14,7 +14,8 @@ use crate::{
 
 /// Errors do not fail a restore test (drill) until it has run this long, because the backup store may be briefly down.
 const DRILL_ERROR_GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(15);
-/// The time limit for a whole restore test (drill). Chosen so that the pod that downloads the backup times out first.
+/// The time limit for a whole restore test (drill). It is longer than the six-hour deadline of the pod that downloads
+/// the backup, so that this pod times out first.
 const DRILL_TIMEOUT: SignedDuration = SignedDuration::from_hours(7);
 
 #[derive(Clone, Debug, PartialEq, Eq)]

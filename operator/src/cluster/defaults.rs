@@ -11,12 +11,14 @@ pub enum EtcdOptionDefaults {
     /// etcd's own defaults: no compaction, and a 2 GiB quota.
     #[default]
     Etcd,
-    /// Defaults for unattended operation: one hour of history, a quota based on the volume size, and hash checks.
+    /// Defaults for a cluster that runs unattended: compaction that keeps one hour of history, a quota based on the
+    /// volume size, and hash checks that detect corruption.
     Lasting,
-    /// The same defaults as `Lasting`, plus a limit of 10,000 kept revisions if the compaction mode is `revision`.
+    /// One hour of history, a quota based on the volume size, and hash checks, as in `Lasting`. In addition, etcd keeps
+    /// 10,000 revisions by default if the compaction mode is `revision`.
     Bounded,
-    /// etcd's own defaults, used after joining an external etcd cluster. The learner limit also stays at etcd's default
-    /// of one, because members with different limits could disagree on the member list.
+    /// Keeps etcd's own defaults, for a cluster that joined an external etcd cluster. This includes etcd's limit of one
+    /// learner at a time, because members with different limits could disagree on the member list.
     Joined,
 }
 
@@ -54,7 +56,8 @@ impl EtcdOptionDefaults {
         known.into_iter().find(|it| it.to_annotation_value() == Some(name)).unwrap_or(Self::Bounded)
     }
 
-    /// Returns the maximum number of concurrent learners. etcd before 3.6 allows only one, whatever this returns.
+    /// Returns how many learners the cluster may have at the same time. The result applies only to etcd 3.6 and later,
+    /// because earlier releases always allow just one.
     #[must_use]
     pub fn max_learners(self) -> usize {
         if self == Self::Joined { 1 } else { MAX_LEARNERS }

@@ -57,13 +57,14 @@ pub struct Desired {
     pub accepted: Option<String>,
     /// Whether the etcd cluster has, or is about to have, members that this operator does not run.
     pub has_others: bool,
-    /// The spec's etcd version, if `version` was set back to the running one because the change must wait.
+    /// The etcd version that the spec requests, while the change to that version must wait. The `version` field holds
+    /// the running version in the meantime.
     pub postponed_version: Option<EtcdVersion>,
     /// Whether this cluster joined an existing etcd cluster that had authentication enabled. If so, the operator always
     /// presents its client certificate.
     pub has_joined_authentication: bool,
-    /// Whether the operator leaves member restarts to the user, because the cluster's CAs were lost and recreated. The
-    /// user must first make the external members trust the new peer CA.
+    /// Whether the operator leaves member restarts to the user after the cluster's CAs were lost and recreated. The
+    /// external members would reject a restarted member until the user makes them trust the new peer CA.
     pub withholds_lost_ca_restarts: bool,
     /// Whether members trust the peer CA of a cluster that they joined.
     pub trusts_joined_peers: bool,
@@ -142,8 +143,8 @@ pub struct RestoreSource {
     /// Whether the restored cluster keeps the backup's revision. Restore tests need this to compare hashes. Otherwise
     /// the revision jumps ahead, so that clients notice the restore even if they have seen later revisions.
     pub exact: bool,
-    /// Whether this restore tests continuous backup. If true, it tries to rebuild the data of `backup` from the
-    /// previous full backup and the writes archived since then.
+    /// Whether this restore is a test of continuous backup. If true, the restore tries to reach the state in `backup`
+    /// by another route: it starts from the previous full backup and replays the writes archived since then.
     pub through_log: bool,
     /// Whether any file that the restore reads may be encrypted. This includes archived writes that are replayed.
     pub is_encrypted: bool,
@@ -164,7 +165,7 @@ pub struct DesiredTls {
     /// The cert-manager issuer that signs the server certificate.
     pub issuer: Option<IssuerReference>,
     /// A warning that the operator still requires client certificates, although the spec no longer does. The operator
-    /// does this when dropping the requirement would lock out the EtcdUsers.
+    /// keeps the requirement if dropping it would lock out the EtcdUsers.
     pub kept: Option<String>,
 }
 

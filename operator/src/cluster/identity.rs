@@ -41,7 +41,8 @@ pub const USE_VOLUMES_ANNOTATION: &str = "etcd.etcd.io/use-volumes";
 pub const RESTORE_ANNOTATION: &str = "etcd.etcd.io/restore";
 
 /// EtcdCluster annotation with which the user approves removing members that the operator does not manage. The value
-/// holds their member IDs and a prefix of the EtcdCluster's UID, because member IDs can repeat across clusters.
+/// lists their member IDs. It also holds a prefix of the EtcdCluster's UID, which ties the approval to one cluster,
+/// because member IDs can repeat across clusters.
 pub const REMOVE_MEMBERS_ANNOTATION: &str = "etcd.etcd.io/remove-members";
 
 /// EtcdCluster annotation that lets EtcdClusters of other namespaces join this cluster (`spec.bootstrap.join`). The
@@ -333,8 +334,9 @@ impl ClusterIdentity {
 
     /// Returns etcd's `initial-cluster-token` for a restore of `backup`.
     ///
-    /// A restore into a new cluster uses the UID. An in-place restore appends `replaced_cluster_id` and `backup`, so
-    /// that each restore gets new etcd IDs and data directories.
+    /// For a restore into a new cluster, the token is the EtcdCluster's UID. For an in-place restore,
+    /// `replaced_cluster_id` and `backup` are appended to the UID, so that each restore gets new etcd IDs and data
+    /// directories.
     #[must_use]
     pub fn restore_cluster_token(
         &self,
@@ -348,6 +350,8 @@ impl ClusterIdentity {
     }
 
     /// Returns `(cluster ID, member ID)` of the single-member cluster that a restore of `backup` creates.
+    /// `replaced_cluster_id` is the etcd cluster ID before an in-place restore, or `None` for a restore into a new
+    /// cluster.
     #[must_use]
     pub fn restored_cluster_and_member_id(
         &self,

@@ -19,8 +19,8 @@ use crate::{
 };
 
 /// The target rate of periodic reconciles, summed over all idle clusters. The rate is limited because each reconcile
-/// opens TLS connections. This does not delay failure detection: a failed kubelet probe changes the pod's status, which
-/// triggers a reconcile.
+/// opens TLS connections. The limit does not delay failure detection, because a failed kubelet probe changes the pod's
+/// status, and that change triggers a reconcile.
 const IDLE_RECONCILES_PER_SECOND: f64 = 50.0;
 /// The longest interval between reconciles of an idle cluster. Even with jitter, it must stay below the 5 minutes after
 /// which the `EtcdReconcileStalled` alert fires.

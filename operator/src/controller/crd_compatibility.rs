@@ -16,7 +16,7 @@ const CRD_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Tracks when the API server last rejected status fields that the installed CRD lacks.
 #[derive(Default)]
 pub(super) struct CrdCompatibility {
-    /// The last time that a status write failed because the installed CRD is from the operator's first release.
+    /// When a status write last failed because the installed CRD lacks fields added after the operator's first release.
     post_first_release_fields: LastStatusRejectionTime,
     /// The last time that a status write failed because the installed CRD lacks one of these newer fields:
     /// `recoveredAt`, `loggedRevision`, `restore` or `pendingApprovals`.
@@ -29,12 +29,14 @@ impl CrdCompatibility {
         self.post_first_release_fields.is_recent()
     }
 
-    /// Whether the installed CRD lacks `status.restore` or a field of similar age, judging by a recently rejected write.
+    /// Whether the installed CRD lacks any of the status fields `recoveredAt`, `loggedRevision`, `restore` and
+    /// `pendingApprovals`, judging by a recently rejected status write.
     pub(super) fn is_missing_restore_fields(&self) -> bool {
         self.restore_fields.is_recent()
     }
 
-    /// Handles a status write that an outdated CRD rejected. Returns `status` without its newest fields, for the retry.
+    /// Returns `status` without its newest fields, so that a write that an outdated CRD rejected can be retried. Also
+    /// records the rejection, so that the status of every cluster omits these fields, unless they are rarely set.
     pub(super) fn strip_rejected_fields(&self, status: &EtcdClusterStatus) -> EtcdClusterStatus {
         if !status.join.is_empty() {
             // `join` is rarely set. Recording this rejection would strip supported fields from every cluster.

@@ -10,14 +10,14 @@ use kube::{
     runtime::events::{Recorder, Reporter},
 };
 
-/// The number of events after which the `Recorder` is replaced, to free its cache of recent events. A repeat of an
-/// earlier event then starts a new event series.
+/// The number of events after which the operator replaces its `Recorder`, to free the recorder's cache of recent
+/// events. The new recorder does not know the earlier events, so a repeated event starts a new event series.
 const MAX_EVENTS_PER_RECORDER: usize = 1024;
 
 pub(super) struct BoundedRecorder {
     client: Client,
     reporter: Reporter,
-    /// The current recorder, and how often it has been used.
+    /// The `Recorder` in use, and the number of events that it has been used for.
     current: Mutex<(Recorder, usize)>,
 }
 
@@ -27,7 +27,8 @@ impl BoundedRecorder {
         Self { client, reporter, current }
     }
 
-    /// Counts one event, and returns the `Recorder` to publish it with. Replaces a `Recorder` that reached its limit.
+    /// Returns the `Recorder` for publishing one event. After `MAX_EVENTS_PER_RECORDER` events, switches to a new
+    /// `Recorder` in order to free the old one's cache of recent events.
     pub(super) fn recorder_for_next_event(&self) -> Recorder {
         let (recorder, uses) = &mut *self.current.lock().unwrap_or_else(PoisonError::into_inner);
         if *uses == MAX_EVENTS_PER_RECORDER {

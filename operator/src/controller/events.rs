@@ -133,7 +133,7 @@ fn pod_reference(identity: &ClusterIdentity, member: &str) -> ObjectReference {
 /// The maximum length of an event's note in bytes (`NoteLengthLimit` in Kubernetes).
 const MAX_EVENT_NOTE_BYTES: usize = 1024;
 
-/// Truncates `note` to the length that an event allows. The conditions carry the full text.
+/// Truncates `note` to the maximum length of a Kubernetes Event's note. The full text remains in the status conditions.
 fn truncate_note(mut note: String) -> String {
     if note.len() > MAX_EVENT_NOTE_BYTES {
         let longest = MAX_EVENT_NOTE_BYTES - '\u{2026}'.len_utf8();

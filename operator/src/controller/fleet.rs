@@ -27,8 +27,8 @@ use crate::{
 const BACKUP_START_JITTER_PER_CLUSTER: Duration = Duration::from_secs(1);
 const MAX_BACKUP_START_JITTER: Duration = Duration::from_secs(600);
 
-/// Used to tell whether a member is down because of a restart. The restart counts as the cause if the member stopped
-/// responding within this time of its new pod's creation.
+/// The maximum time between a member's last response and the creation of its new pod for the operator to conclude that
+/// the restart took the member down. A longer gap means that the member was already broken.
 const MAX_GAP_BETWEEN_OUTAGE_AND_RESTART: SignedDuration = SignedDuration::from_secs(60);
 
 fn has_recovered(member: &RestartedMember, observed: &Observed) -> bool {
@@ -118,8 +118,9 @@ impl ReconcileRound<'_> {
         Some(PlannedRestart { member, is_slot_new })
     }
 
-    /// Records the outcome of a member restart after an operator upgrade. Only a few clusters may restart at once. So
-    /// if a PDB or webhook blocked the restart, a cluster that has just got its turn gives it up again.
+    /// Records the outcome of a member restart after an operator upgrade. Only a few clusters may restart members at
+    /// once, and each holds a rollout slot. If this cluster has just taken its slot but the restart was blocked, for
+    /// example by a PDB or webhook, the slot is released for other clusters.
     pub(super) fn record_restart(&self, restart: PlannedRestart, outcome: &ActionOutcome) {
         let (key, rollout) = (self.desired.identity.key(), &self.context.memory.rollout);
         // The cluster keeps its slot while the member is leaving the client Service.
@@ -155,8 +156,9 @@ impl ReconcileRound<'_> {
         self.backup_start_time(time).duration_since(now).try_into().ok()
     }
 
-    /// Returns when the backup for the `scheduled` time starts. To spread the load, each cluster starts after its own
-    /// delay. The delays grow with the number of clusters, but end well before the next scheduled time.
+    /// Returns the start time of the backup that is due at `scheduled`. To spread the load, each cluster adds a
+    /// different delay. The maximum delay grows with the number of clusters, up to half the time until the next
+    /// scheduled backup.
     fn backup_start_time(&self, scheduled: Timestamp) -> Timestamp {
         let others = self.context.queue.cluster_count().saturating_sub(1);
         let spread =

@@ -32,16 +32,18 @@ use crate::{
     metrics::{Metrics, OperatorState},
 };
 
-/// A Lease that has not changed for this long has expired. Short, so that failover after a crash takes at most 6 s.
+/// The leader election Lease expires if it is not renewed for this long. The duration is short so that a standby
+/// operator takes over within 6 s of a crash.
 pub const LEASE_DURATION: Duration = Duration::from_secs(5);
-/// Interval between renewals. These 30 writes a minute are an idle operator's only writes.
+/// How often the leader renews its Lease. An idle operator makes no writes other than these 30 per minute.
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 /// Time without a successful renewal after which the leader stops acting: one second less than [`LEASE_DURATION`].
 pub const RENEW_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for one Lease request; short enough to allow a retry after a hung connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Leader election timings. The leader writes `duration` into the Lease, and candidates use that value.
+/// Leader election timings. The leader writes its `duration` into the Lease. Candidates use the Lease's value, not
+/// their own, to decide when the Lease has expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct LeaseTimings {
     duration: Duration,

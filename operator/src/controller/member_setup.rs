@@ -42,8 +42,9 @@ pub(crate) fn detect_member_config_change(
     })
 }
 
-/// Returns the members' actual DNS domain and peer TLS mode, if either differs from `desired`. The operator needs both
-/// to recognize its own members by their peer URLs, and to give correct peer URLs to a joining member.
+/// Returns the DNS domain and peer TLS mode that the members actually use, if either differs from `desired`. Both are
+/// part of a peer URL. With wrong values, the operator would not recognize its own members, and would give wrong peer
+/// URLs to a joining member.
 fn detect_address_change<'a>(
     desired: &'a Desired,
     observed: &'a Observed,

@@ -69,9 +69,9 @@ pub struct Options {
     /// Comma-separated namespaces to watch, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub domain: String,
-    /// The interval between periodic reconciles of a healthy cluster. It is extended if there are hundreds of clusters.
-    /// These reconciles detect failures that cause no Kubernetes event, such as frozen etcd processes. With the default
-    /// interval, detection takes at most 15 s.
+    /// The interval between periodic reconciles of a healthy cluster, which detect failures that cause no Kubernetes
+    /// event, such as frozen etcd processes. With the default interval, detection takes at most 15 s. The operator uses
+    /// a longer interval if it manages hundreds of clusters.
     pub look_every: Duration,
     /// Leader election settings, or `None` if no other operator manages the same clusters.
     pub leadership: Option<LeaderElectionConfig>,

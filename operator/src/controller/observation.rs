@@ -111,8 +111,9 @@ impl ReconcileRound<'_> {
         observed
     }
 
-    /// Returns `observed`, or `None` if the cluster must be observed again. That is needed if the pod cache was stale,
-    /// or if an assumed member setting (such as the DNS domain) was wrong. Saves the correct values for the retry.
+    /// Returns `observed`, or `None` if the cluster must be observed again because the pod cache was stale or an
+    /// assumed member setting (such as the DNS domain) was wrong. Saves the correct values for the retry.
+    /// `has_live_pods` means that the pods in `observed` came directly from the API server, not from the cache.
     async fn keep_observation_if_current(
         &mut self,
         observed: Observed,
@@ -164,8 +165,8 @@ impl ReconcileRound<'_> {
         Ok(())
     }
 
-    /// Reads from the API server the state that the caches do not hold, and adds it to `objects`. Returns `true` if
-    /// some member pods are missing and nothing prevents their creation.
+    /// Adds to `objects` the state that the caches do not hold, by reading it from the API server. Returns `true` if
+    /// member pods are missing even though the API server would accept their creation.
     async fn read_uncached_kubernetes_state(
         &self,
         objects: &mut ClusterObjects,

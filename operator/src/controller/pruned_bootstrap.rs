@@ -14,7 +14,8 @@ use crate::{
     validate::InvalidSpec,
 };
 
-/// Later revisions of the CRD preserve unknown fields in `spec.bootstrap`.
+/// The last CRD revision with which the API server prunes unknown fields from `spec.bootstrap`. Later revisions
+/// preserve them.
 const LAST_CRD_REVISION_THAT_PRUNES_BOOTSTRAP: u32 = 13;
 
 pub(super) async fn check_old_crd_kept_bootstrap_spec(

@@ -24,7 +24,7 @@ pub enum ReconcileFailed {
          The check found that {0}. Please report this bug"
     )]
     Unsound(AuditFinding),
-    /// The Lease was lost, so another operator may already be acting.
+    /// This operator lost the leader election Lease, so another operator may already be managing the cluster.
     #[error(transparent)]
     NotLeading(#[from] NotLeading),
     /// Reading an uncached object from the API server failed.

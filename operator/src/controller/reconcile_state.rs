@@ -61,7 +61,8 @@ pub(super) struct ReconcileRound<'a> {
     pub(super) desired: &'a Desired,
     pub(super) connections: &'a ConnectionPool,
     pub(super) certificates: &'a Certificates,
-    /// Caches whether the API server still has the spec that this reconcile started from. Empty until first needed.
+    /// Whether the spec that this reconcile started from is still the latest one on the API server. The cell is filled
+    /// when the answer is first needed, and then reused.
     pub(super) latest: &'a OnceCell<bool>,
     pub(super) progress: &'a mut ReconcileState,
 }

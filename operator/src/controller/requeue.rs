@@ -18,7 +18,7 @@ use crate::{
     validate::Desired,
 };
 
-/// Delay after the same action ran twice in a row without an observable effect.
+/// The requeue delay after the operator has run the same action twice in a row without an observable effect.
 const REPEATED_ACTION_REQUEUE_DELAY: Duration = Duration::from_millis(250);
 
 /// How long to allow for a leader election before reporting a quorum loss. Clients wait during an election, but do not
@@ -29,7 +29,8 @@ const ELECTION_GRACE_PERIOD: Duration = Duration::from_millis(2500);
 /// the scheduled time. Without a minimum, the operator would then requeue in a busy loop.
 const MIN_BACKUP_START_DELAY: Duration = Duration::from_millis(250);
 
-/// The maximum requeue delay while no member responds. It is long because each such reconcile blocks for seconds.
+/// The maximum requeue delay while no member responds. The delay is long because reconciling an unreachable cluster
+/// blocks for seconds.
 const MAX_UNREACHABLE_REQUEUE_DELAY: Duration = Duration::from_secs(60);
 
 /// Whether every query to etcd failed, including any query to the cluster in `spec.bootstrap.join`. Returns `false` if
@@ -46,7 +47,8 @@ fn election_timeout(desired: &Desired) -> Duration {
 }
 
 impl ReconcileRound<'_> {
-    /// Returns when to run the next observe-plan-execute round, and remembers the action that this round completed.
+    /// Returns when to run the next observe-plan-execute round, and remembers the action that this round completed. If
+    /// etcd may be electing a leader (`electing`) and this round did nothing, the next round waits for the election.
     pub(super) fn schedule_next_round(
         &mut self,
         plan: &Plan,

@@ -24,7 +24,8 @@ use crate::{
     report,
 };
 
-/// Delay between attempts to disable etcd authentication when client certificates are being turned off.
+/// Delay between attempts to disable etcd authentication. When the user turns off client certificates, the operator
+/// must disable authentication before it restarts the members.
 const DISABLE_AUTH_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Whether `after` has a cluster ID, member, PVC or etcd version that `before` lacks. The caller then updates the PVC
@@ -82,7 +83,8 @@ impl ReconcileRound<'_> {
 
     /// Computes the plan, subject to the operator-wide limits on concurrent restarts and scheduled backups.
     ///
-    /// Only a few clusters may restart at once after an operator upgrade, so such a restart reserves a rollout slot.
+    /// After an operator upgrade, only a few clusters may restart members at once. If the plan contains such a restart,
+    /// this also reserves one of those rollout slots for the cluster, and returns the restart with the plan.
     fn plan_with_concurrency_limits(
         &self,
         observed: &mut Observed,

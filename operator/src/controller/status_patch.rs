@@ -53,7 +53,8 @@ pub(super) async fn apply_status(
     apply_status_at_version(context, cluster, status, live.resource_version()).await
 }
 
-/// Returns a `resourceVersion` at which `cluster` had `status`, from a recent API response or from the cache.
+/// Returns a `resourceVersion` at which the status of `cluster` was equal to `status`. Looks in a recent API response
+/// first, then in the cache. Returns `None` if neither has that status.
 fn resource_version_for_status(
     context: &ReconcileContext,
     cluster: &EtcdCluster,

@@ -30,14 +30,14 @@ use crate::{
 
 /// Delay before the status is compared with the pods, so that a running reconcile can report the change first.
 const STOPPED_POD_CHECK_DELAY: Duration = Duration::from_millis(100);
-/// How long a majority of members must be down before the status reports quorum loss. A shorter gap is not worth
-/// reporting: a crashed container restarts within this time, and clients wait for it instead of failing.
+/// How long a majority of members must be down before the status reports quorum loss. A crashed container restarts
+/// within this time, and clients wait for the restart instead of failing, so a shorter outage is not reported.
 const QUORUM_LOSS_REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Initial timeout for API requests. It doubles after each failure.
 const INITIAL_REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 const EVENT_PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum number of clusters whose status is written at once. An outage stops the members of thousands of
-/// clusters, and their reports would otherwise queue up in front of every reconcile's API requests.
+/// The maximum number of concurrent status writes that report stopped members. A large outage can affect thousands of
+/// clusters. Without this limit, their status writes would delay the API requests of every reconcile.
 const MAX_CONCURRENT_STATUS_WRITES: usize = 16;
 
 /// Runs forever, recording stopped members in the status of each cluster whose pods change. Clusters are handled

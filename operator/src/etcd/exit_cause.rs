@@ -13,7 +13,8 @@ use std::fmt;
 /// The cause of an etcd member's exit, as inferred from its termination message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitCause {
-    /// The data directory was empty, so the member tried to join again, which etcd rejects for an existing member.
+    /// The member found its data directory empty, tried to join as a new member, and failed. etcd rejects such a join
+    /// if the member has run before.
     NoData,
     /// The Raft log is missing entries that the member had acknowledged.
     LogLost,

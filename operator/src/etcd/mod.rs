@@ -68,8 +68,8 @@ pub struct MemberStatusResponse {
 }
 
 impl MemberStatusResponse {
-    /// Whether a CORRUPT alarm names this member. Always `false` before etcd 3.6. The alarm does not prove that this
-    /// member is the corrupt one: see [`Self::has_any_corrupt_alarm`].
+    /// Whether a CORRUPT alarm carries this member's ID. Always `false` before etcd 3.6. The member may still be
+    /// intact, because a corrupt leader raises the alarm for a healthy follower (see [`Self::has_any_corrupt_alarm`]).
     #[must_use]
     pub fn is_named_in_corrupt_alarm(&self) -> bool {
         let is_recent =
@@ -154,10 +154,11 @@ pub struct Member {
 }
 
 impl Member {
-    /// Whether the member has ever started, which its published client URLs show. Having a name is not enough, because
-    /// initial members are named before they start.
+    /// Whether the member has ever started. That is true if it has published client URLs. A name proves nothing,
+    /// because initial members are named before they start.
     ///
-    /// A nameless voter also counts. It ran and was promoted, but etcd lost the request to publish its name and URLs.
+    /// Also true for a voter with neither a name nor client URLs. Such a member ran as a learner and was promoted, but
+    /// etcd lost its request to publish them.
     #[must_use]
     pub fn has_started(&self) -> bool {
         !self.client_urls.is_empty() || (!self.learner && self.name.is_empty())

@@ -44,8 +44,8 @@ use crate::{
     },
 };
 
-/// Says where the member list for the cluster's Kubernetes objects comes from. It normally comes from etcd. If etcd
-/// cannot provide it, it comes from the ConfigMap that the operator last wrote.
+/// The source of the member list from which the operator renders the cluster's Kubernetes objects. The source is
+/// normally etcd. If etcd cannot provide the list, the source is the ConfigMap that the operator last wrote.
 struct MemberListProvenance<'a> {
     is_from_etcd: bool,
     config: Option<&'a ConfigMap>,
@@ -298,8 +298,9 @@ impl Executor<'_> {
         }
     }
 
-    /// Whether the API server accepts the `sleep` action in lifecycle hooks. Before Kubernetes 1.30, it drops the action
-    /// and then rejects the empty hook. The etcd image has no `sleep` program to run instead.
+    /// Whether the API server accepts the `sleep` action in lifecycle hooks. Before Kubernetes 1.30, the API server
+    /// drops the action and then rejects the empty hook. An `exec` hook is no alternative, because the etcd image has
+    /// no `sleep` program.
     async fn supports_sleep_hooks(&self) -> Result<bool, WriteFailed> {
         let ask = || async {
             match self.backend.kube.apiserver_version().await {
@@ -312,8 +313,8 @@ impl Executor<'_> {
         self.memory.supports_sleep_hooks.get_or_try_init(ask).await.copied()
     }
 
-    /// Sets the StatefulSet's replicas without changing its pod template. Used if a newer operator release rendered the
-    /// template, or if a change is waiting for a maintenance window.
+    /// Sets the StatefulSet's replicas without changing its pod template. The template must stay as it is if a newer
+    /// operator release rendered it, or if a template change is waiting for a maintenance window.
     async fn scale_stateful_set(
         &self,
         set: &StatefulSet,

@@ -36,8 +36,9 @@ fn template_version(live: &LiveObjects) -> Option<String> {
     Some(version_from_image(etcd.image.as_ref()?)?.to_string())
 }
 
-/// Whether a quorum recovery dropped the member that `annotation` names. An abandoned recovery configures the member
-/// again, which ends that state.
+/// Whether a quorum recovery dropped the member named in `annotation`, a PVC's member annotation. `was_dropped` says
+/// whether the PVC is already marked as dropped. Returns false once the ConfigMap has a config file for the member
+/// again, as after an abandoned recovery.
 fn is_dropped_by_recovery(live: &LiveObjects, annotation: Option<&str>, was_dropped: bool) -> bool {
     let data = annotation.and_then(|it| it.parse::<MemberAnnotation>().ok());
     let Some(id) = data.and_then(|it| observe::parse_member_id(&it.member)) else { return false };
@@ -108,8 +109,10 @@ impl Executor<'_> {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Returns the member annotation for `claim`. It names a restored member before that member starts, because the
-    /// member may accept writes while the operator is down. Cancelling the restore undoes that.
+    /// Returns the value of the member annotation for `claim`, which says whose data the PVC holds.
+    ///
+    /// During an in-place restore, the value names the restored member even before it starts, because that member may
+    /// accept writes while the operator is down. If the restore is cancelled, the value stops naming that member.
     fn member_to_adopt(
         &self,
         claim: &PersistentVolumeClaim,
@@ -151,7 +154,9 @@ impl Executor<'_> {
         }
     }
 
-    /// Uses the last written status, not the current observation, which varies with the members' responses.
+    /// Returns the value of the PVC annotation that says which member's data `claim` holds, or `None` if `status` lacks
+    /// that information. The value comes from the status, because a fresh observation varies with which members
+    /// respond.
     fn member_annotation_value(
         &self,
         claim: &PersistentVolumeClaim,
@@ -168,8 +173,8 @@ impl Executor<'_> {
         Some(data.to_string())
     }
 
-    /// Removes the cluster's owner reference from a PVC with a merge patch. Server-side apply cannot remove a reference
-    /// that was set at creation (Kubernetes documentation, "Server-Side Apply").
+    /// Removes the cluster's owner reference from a PVC. Uses a merge patch, because server-side apply cannot remove a
+    /// reference that was set at creation (Kubernetes documentation, "Server-Side Apply").
     async fn remove_owner_reference(
         &self,
         claim: &PersistentVolumeClaim,

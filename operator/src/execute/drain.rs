@@ -67,8 +67,9 @@ impl Executor<'_> {
         }
     }
 
-    /// Takes pods out of the client Service by labelling them as not serving. First labels any other unlabelled pods
-    /// as serving. Each call patches at most one pod, so the caller must retry until all labels are right.
+    /// Takes the pods in `uids_to_drain` out of the client Service by labelling them as not serving. Before that,
+    /// labels the remaining pods as serving if they have no such label yet. Each call patches at most one pod, so the
+    /// caller must retry until all labels are right.
     async fn update_serving_labels(
         &self,
         uids_to_drain: &BTreeSet<String>,

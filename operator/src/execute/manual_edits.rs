@@ -18,8 +18,8 @@ use crate::{
     resources::{FIELD_MANAGER, drift, pod::TEMPLATE_HASH_ANNOTATION},
 };
 
-/// Default field values that the API server adds. The operator must not mistake them for manual edits and remove them.
-/// The list need not be complete, because a dry run detects any other default.
+/// Default field values that the API server adds, listed so that the operator does not remove them as manual edits. The
+/// list need not be complete, because a dry run detects any other default.
 const API_SERVER_DEFAULTS: [(&str, &str); 14] = [
     ("apiVersion", r#""v1""#),
     ("defaultMode", "420"),
@@ -47,7 +47,9 @@ fn pod_spec_or_service_ports(object: &Value) -> Value {
 
 impl Executor<'_> {
     /// Removes the fields and list items that someone added to `live` by hand, and keeps those that a webhook added.
-    /// Returns `true` if nothing needs removing, or if a webhook added the fields again.
+    ///
+    /// Returns `true` if the caller can treat `live` as up to date: no manual additions were found, or a webhook put
+    /// the removed fields back. Returns `false` if fields were just removed, or their removal was deferred.
     pub(super) async fn remove_manual_additions<K: NamespacedResource>(
         &self,
         live: &K,

@@ -154,10 +154,11 @@ impl Executor<'_> {
         })
     }
 
-    /// Checks the action's preconditions. If the action stops a member, then takes that member out of the client
-    /// Service (drains it).
+    /// Checks the preconditions of `action`. If they hold and `action` stops a member, also drains that member: takes
+    /// it out of the client Service.
     ///
-    /// Draining takes several retries. Each retry repeats the check, so the last one is immediately before the action.
+    /// Draining takes several calls of this method. Every call checks the preconditions again, so they are last checked
+    /// immediately before `action` runs.
     async fn check_preconditions_and_drain(
         &self,
         action: &Action,

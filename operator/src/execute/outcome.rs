@@ -43,7 +43,7 @@ pub enum DeferReason {
          to the value of status.volumeSize"
     )]
     VolumeNotGrown(String),
-    /// The volume is unreachable, but there is no proof that its node is permanently gone.
+    /// No node can mount the member's volume now, but the operator has no proof that the volume is permanently lost.
     #[error(
         "the volume may become usable again if its node or zone comes back. If you know that the \
          volume is permanently lost, run `kubectl delete pvc {claim}` and `kubectl delete pod \

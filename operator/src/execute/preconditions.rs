@@ -69,7 +69,8 @@ impl Executor<'_> {
         Ok(Ok(()))
     }
 
-    /// Whether `plan` must not stop the pods after all, because a PVC was deleted since its preconditions were checked.
+    /// Whether `plan` would stop the pods although a PVC is no longer intact. This is a last-moment check, because a
+    /// PVC may have been deleted since the plan's preconditions were checked.
     pub(super) async fn is_shutdown_unsafe(&self, plan: &Plan, observed: &Observed) -> bool {
         plan.shutdown_preconditions(self.desired, observed).contains(&Precondition::MayStop)
             && self.check_all_pvcs_intact(observed).await.is_err()
@@ -106,8 +107,8 @@ impl Executor<'_> {
         }
     }
 
-    /// Before member `leaving` is removed, checks with the API server that every other member still has its PVC. The
-    /// cache of a newly started operator may still show a deleted PVC.
+    /// Before member `leaving` is removed, checks that every other member still has its PVC. Asks the API server
+    /// directly, because the cache of a newly started operator may still show a deleted PVC.
     async fn check_remaining_pvcs(
         &self,
         leaving: u64,
@@ -151,10 +152,11 @@ impl Executor<'_> {
 
     /// Confirms with the API server that a member's data is really lost, and that its pod and PVC were not replaced.
     ///
-    /// If etcd reported the loss when it exited, the pod must be unchanged, or else etcd may be running again.
+    /// If etcd reported the loss when it exited, the pod must be unchanged since it was observed, because a change may
+    /// mean that etcd is running again.
     ///
-    /// If the scheduler reported an unreachable volume, the PV and the nodes must confirm that the volume is gone. The
-    /// scheduler cannot tell a lost node from a zone that temporarily has no node.
+    /// If the scheduler reported an unreachable volume, the PV and the nodes must confirm that the volume is gone,
+    /// because the scheduler cannot tell a lost node from a zone that temporarily has no node.
     async fn confirm_data_loss(
         &self,
         ordinal: u32,
@@ -255,7 +257,8 @@ impl Executor<'_> {
 
     /// Whether the member's PVC is missing, terminating or unbound, according to the API server.
     ///
-    /// If the user has recreated the PVC, such as from a snapshot, labels it for the cache and returns `false`.
+    /// A PVC that the user has recreated, for example from a snapshot, may lack the labels that the operator's cache
+    /// selects. In that case, this adds the labels and returns `false`.
     async fn lacks_usable_pvc(
         &self,
         ordinal: u32,

@@ -29,8 +29,10 @@ impl Executor<'_> {
         self.delete_if_unchanged::<PersistentVolumeClaim>(name, seen, "the PVC").await
     }
 
-    /// Deletes the StatefulSet but not its pods, so that it can be recreated with a new volume claim template. First
-    /// checks that Kubernetes would accept the new one, ignoring quota errors, because the deletion frees quota.
+    /// Deletes the StatefulSet but not its pods, so that it can be recreated with a new volume claim template.
+    ///
+    /// First checks with a dry run that Kubernetes would accept the new StatefulSet. A ResourceQuota error does not
+    /// count, because deleting the old StatefulSet frees quota.
     pub(super) async fn orphan_stateful_set(&self, seen: ObservedVersion<'_>) -> StepResult {
         let (desired, name) = (self.desired, self.desired.identity.name.clone());
         let next = stateful_set::stateful_set(desired, desired.size, &desired.storage_size);

@@ -64,8 +64,10 @@ pub(super) async fn delete_with_grace_period<K: NamespacedResource>(
     }
 }
 
-/// Applies `status` to the object `name`. Returns `None` if the object is gone. `metadata` needs a `resourceVersion` to
-/// protect a recreated object of the same name, because the API server ignores the UID in a status write.
+/// Applies `status` to the object `name`. Returns `None` if the object is gone.
+///
+/// Include a `resourceVersion` in `metadata`. Otherwise the write could hit a recreated object of the same name,
+/// because the API server ignores the UID in a status write.
 pub(crate) async fn write_status<K: NamespacedResource>(
     objects: &Api<K>,
     name: &str,
@@ -130,7 +132,9 @@ impl Executor<'_> {
             .map(drop))
     }
 
-    /// Patches an object and returns the result. `change` must contain the observed `resourceVersion`.
+    /// Patches the object `name`, unless it has changed since it was observed. `change` must contain the observed
+    /// `resourceVersion`. Returns the patched object, or the reason why the patch was deferred. `description` names the
+    /// object in that reason.
     pub(super) async fn patch_if_unchanged<K: NamespacedResource>(
         &self,
         name: String,

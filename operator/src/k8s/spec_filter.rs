@@ -15,13 +15,14 @@ use kube::{Client, client::Body};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// The maximum size of a spec as JSON. The last valid spec is recorded in an annotation, and Kubernetes limits the
-/// annotations of an object to 256 KiB in total.
+/// The maximum size of a spec as JSON. It must stay below Kubernetes' limit of 256 KiB for all annotations of an
+/// object, because the operator records the last valid spec in an annotation.
 pub const MAX_SPEC_BYTES: usize = 240 << 10;
 /// The maximum nesting depth of a spec's JSON, where the spec itself is level 1. Valid specs have up to 15 levels.
 pub const MAX_SPEC_DEPTH: usize = 64;
 
-/// The maximum number of fields and array items in a spec, at all levels. Once parsed, each takes up to 300 bytes.
+/// The maximum total number of fields and array items in a spec, including nested ones. This limits memory use, because
+/// each takes up to 300 bytes once parsed.
 pub const MAX_SPEC_VALUES: usize = 5000;
 
 const API_GROUP_PATH: &str = "/apis/etcd.etcd.io/";
@@ -39,7 +40,8 @@ pub(crate) struct OversizedSpec {
 }
 
 impl OversizedSpec {
-    /// Parses the placeholder that the filter puts in place of an oversized spec. Returns `None` for a normal `spec`.
+    /// Parses the placeholder that replaces an oversized spec in filtered API responses. Returns `None` if `spec` is a
+    /// normal spec.
     pub(crate) fn from_spec(spec: &Value) -> Option<Self> {
         Self::deserialize(spec.get(OVERSIZED_SPEC_PLACEHOLDER_KEY)?).ok()
     }
@@ -109,7 +111,8 @@ impl JsonKey {
     }
 }
 
-/// Tracks whether the current byte is part of a JSON string, and keeps the start of the latest string.
+/// Scans JSON byte by byte. Tracks whether the current byte is inside a string, and keeps the first bytes of the latest
+/// string.
 #[derive(Default)]
 struct StringScanner {
     is_open: bool,
@@ -121,7 +124,8 @@ impl StringScanner {
     /// How many bytes of each JSON string are kept. This is longer than any key that the filter looks for.
     const MAX_STRING_PREFIX_BYTES: usize = 16;
 
-    /// Returns whether `byte` belongs to a string, including its quotes.
+    /// Advances the scanner by one byte of JSON text. Returns whether that byte is part of a string literal, counting
+    /// the literal's quotes.
     fn scan(&mut self, byte: u8) -> bool {
         if !self.is_open {
             self.is_open = byte == b'"';

@@ -93,7 +93,8 @@ struct BodyWithDeadline<B> {
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
-/// Wraps `client` so that response bodies must end within [`REQUEST_TIMEOUT`], except watches, which kube times out.
+/// Wraps `client` so that a response fails if its body has not ended within [`REQUEST_TIMEOUT`]. Watches are exempt,
+/// because the `kube` crate applies its own timeout to them.
 pub(crate) fn with_body_timeouts(client: &Client) -> Client {
     let inner = client.clone();
     let limited = move |request: Request<kube::client::Body>| {

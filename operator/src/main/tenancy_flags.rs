@@ -40,8 +40,8 @@ pub(crate) struct TenancyFlags {
     /// by commas. If neither this flag nor --restricted is set, any host is allowed.
     #[arg(long, env = "ALLOWED_JOIN_TARGETS", value_delimiter = ',', value_parser = parse_join_target)]
     allowed_join_targets: Vec<String>,
-    /// Run as the shard with this name, which manages only the clusters that its selectors match. Its Lease is
-    /// etcd-operator-NAME.
+    /// Run as the shard with this name. A shard manages only the clusters that match --cluster-selector and
+    /// --namespace-selector. Its leader election Lease is named etcd-operator-NAME.
     #[arg(long, env = "SHARD", value_parser = parse_shard_name)]
     shard: Option<String>,
     /// Label selector for the EtcdClusters of this shard, such as `shard=a`. Needs --shard.
@@ -57,7 +57,8 @@ pub(crate) struct TenancyFlags {
     /// failed if a restarted member is not ready within five minutes. Defaults to 1.
     #[arg(long, env = "ROLLOUT_MAX_FAILURES", value_parser = parse_count)]
     rollout_max_failures: Option<usize>,
-    /// Number of scheduled backups that may run at the same time. One namespace gets at most a quarter. Defaults to 64.
+    /// Number of scheduled backups that may run at the same time. One namespace may use at most a quarter of this
+    /// number. Defaults to 64.
     #[arg(long, env = "MAX_CONCURRENT_BACKUPS", value_parser = parse_count)]
     max_concurrent_backups: Option<usize>,
 }

@@ -21,7 +21,8 @@ use crate::{
     resources::FIELD_MANAGER,
 };
 
-/// Interval between CRD checks. An outdated CRD prunes fields from every object that is written in the meantime.
+/// Interval between CRD checks. It is short because, while a CRD is outdated, the API server prunes the newer fields
+/// from every object that is written.
 const CRD_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

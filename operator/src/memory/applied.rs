@@ -25,18 +25,21 @@ const RECENT_WRITE_TTL: Duration = Duration::from_secs(5);
 pub(super) struct RecentWrites {
     /// Recently applied objects, keyed by `KIND NAME`.
     objects: BTreeMap<String, AppliedObject>,
-    /// Outdated `resourceVersion`s, each with the time when it was recorded. Keyed by object, as `KIND NAME`.
+    /// For each object, a `resourceVersion` that is known to be outdated because the API server has a newer one, and
+    /// when the operator found that out. Keyed by `KIND NAME`.
     superseded: BTreeMap<String, (String, Instant)>,
     /// Hash of the desired and live objects from the last time that they matched. While the hash stays the same, the
     /// operator skips comparing them. That comparison is the most expensive part of an idle reconcile.
     unchanged: Option<u64>,
-    /// Hash of each object's pod spec or port list, including what a mutating webhook added. Keyed by `KIND NAME`.
+    /// For each object to which a mutating webhook adds fields: the hash of its pod spec or port list, including those
+    /// fields. While the hash matches, the operator does not try to remove the fields. Keyed by `KIND NAME`.
     webhook_additions: BTreeMap<String, u64>,
 }
 
 struct AppliedObject {
     content: u64,
-    /// The cached `resourceVersion` at the time of the write, or `None` if the object was not in the cache.
+    /// The object's `resourceVersion` in the operator's cache at the time the operator applied the object, or `None` if
+    /// the object was not cached.
     seen: Option<String>,
     at: Instant,
 }
@@ -74,8 +77,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Records that the extra fields in `pod_spec_or_ports` come from a mutating webhook, so that the operator stops
-    /// trying to remove them from `object`.
+    /// Records that a mutating webhook adds fields to `object`, so that the operator stops trying to remove them.
+    /// `pod_spec_or_ports` is the object's live pod spec or Service ports, including those fields.
     pub fn record_webhook_additions(
         &self,
         cluster: &EtcdCluster,

@@ -12,8 +12,8 @@ use super::ReconcileMemory;
 use crate::api::EtcdCluster;
 
 const MIN_REQUEUE_DELAY: Duration = Duration::from_millis(100);
-/// The requeue delay is the time waited so far, divided by this number. So each delay is 5 % longer than the last, and
-/// the operator notices the end of a wait at most 5 % late.
+/// While the operator waits for something, its requeue delay is the time waited so far, divided by this number. Each
+/// delay is thus 5 % longer than the last, and the operator notices the end of a wait at most 5 % late.
 const ELAPSED_TIME_BACKOFF_DIVISOR: u32 = 20;
 
 pub(super) struct BackoffState {
@@ -22,7 +22,8 @@ pub(super) struct BackoffState {
 }
 
 impl ReconcileMemory {
-    /// Returns the delay before the next reconcile of a cluster that is waiting for `wait_reason`, up to `max_delay`.
+    /// Returns the delay before the next reconcile of a waiting cluster. The delay grows with the time already waited,
+    /// up to `max_delay`, and starts over when `wait_reason` or the cluster's spec changes.
     #[must_use]
     pub fn next_backoff_delay(
         &self,

@@ -10,15 +10,15 @@ use tokio::time::Instant;
 use super::ReconcileMemory;
 use crate::{api::EtcdCluster, etcd::DatabaseStatus};
 
-/// A compaction is assumed to be finished once no member's database has shrunk for this long. Sizes are sampled once
-/// per reconcile, so this period is longer than the interval between reconciles of an idle cluster.
+/// A compaction is assumed to be finished once no member's database has shrunk for this long. This must exceed the
+/// reconcile interval of an idle cluster, because the operator samples the sizes only once per reconcile.
 const COMPACTION_SETTLE_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct CompactionTracker {
-    /// Bytes in use, by ordinal.
+    /// The number of bytes in use in each member's database at the last observation, by member ordinal.
     in_use: BTreeMap<u32, i64>,
-    /// When a database last shrank, or when tracking began.
+    /// When the in-use size of any member's database last decreased. If none has decreased yet, when tracking began.
     stable_since: Option<Instant>,
 }
 

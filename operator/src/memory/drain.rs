@@ -12,13 +12,13 @@ pub(crate) struct DrainProgress {
     /// The pods that are drained together.
     pub(crate) pod_uids: BTreeSet<String>,
     pub(crate) began: Instant,
-    /// When the operator first saw that the client Service lists none of the pods.
+    /// When the operator first saw that none of the pods in `pod_uids` is a ready endpoint of the client Service.
     pub(crate) unlisted_since: Option<Instant>,
 }
 
 impl ReconcileMemory {
-    /// Returns the progress of the drain that includes the pod `target_uid`. If there is no such drain, starts one for
-    /// all of `pod_uids`.
+    /// Returns the progress of the drain (the removal of pods from the client Service) that includes the pod
+    /// `target_uid`. If there is no such drain, starts tracking a new one for all of `pod_uids`.
     pub(crate) fn drain_progress(
         &self,
         cluster: &EtcdCluster,
@@ -46,7 +46,8 @@ impl ReconcileMemory {
         });
     }
 
-    /// Forgets a drain whose pods have not left the client Service yet, so that its timeout starts over when it resumes.
+    /// Forgets the current drain (the removal of pods from the client Service) unless its pods have already left the
+    /// Service. If the operator drains those pods again later, the timeout then starts from zero.
     pub(crate) fn forget_unfinished_drain(&self, cluster: &EtcdCluster) {
         self.with_cluster_memory(cluster, |state| {
             state.drain.take_if(|it| it.unlisted_since.is_none());

@@ -25,7 +25,8 @@ use crate::{api::EtcdCluster, cluster::identity::ClusterKey};
 
 /// Time that a restarted member has to become healthy before the restart counts as failed. It normally takes seconds.
 const RESTARTED_MEMBER_RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long a cluster keeps its turn to restart members if it restarts none. Another cluster may then take its place.
+/// After an operator upgrade, clusters take turns to restart their members. A cluster that restarts no member for this
+/// long loses its turn, so that another cluster can proceed.
 const ROLLOUT_SLOT_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Limits on the restarts that follow an upgrade of the operator.
@@ -52,7 +53,8 @@ pub(crate) struct RestartedMember {
 
 struct RolloutSlot {
     restarted: Option<RestartedMember>,
-    /// When the cluster got its turn to restart members, or when a restart last began or ended. Timeouts start here.
+    /// When the cluster got its turn to restart members, or when a member restart last began or ended. The slot's idle
+    /// timeout and the restarted member's recovery timeout are measured from this time.
     since: Instant,
     /// How long the restarted member had been down before this operator process began to track it. Zero unless a
     /// previous operator process restarted the member.
@@ -81,7 +83,8 @@ impl RolloutSlot {
 pub(crate) struct FleetRollout {
     limits: RolloutLimits,
     slots: Arc<Mutex<BTreeMap<ClusterKey, RolloutSlot>>>,
-    /// Whether any restarted member has become healthy again, which shows that the new release's pod template works.
+    /// Whether a member of any cluster has become healthy after its restart for an operator upgrade. If so, the pod
+    /// template of the new operator release is known to work.
     has_succeeded: Arc<AtomicBool>,
 }
 
@@ -134,8 +137,8 @@ impl FleetRollout {
             && slots.insert(cluster.clone(), RolloutSlot::new(None)).is_none()
     }
 
-    /// Records that `member` was just restarted because of an operator upgrade. Passing `None` records that the cluster
-    /// may restart members but has no restart in progress.
+    /// Gives `cluster` one of the limited slots for restarting members after an operator upgrade, and resets the slot's
+    /// timer. `member` is the member that was just restarted, or `None` if no restart is in progress.
     pub(crate) fn set_restarted_member(
         &self,
         cluster: &ClusterKey,
@@ -155,7 +158,9 @@ impl FleetRollout {
         self.lock().insert(cluster.clone(), slot);
     }
 
-    /// Records that the restarted member is healthy again. Unless `needs_slot` is true, lets another cluster restart.
+    /// Records that the restarted member of `cluster` is healthy again. If `needs_slot` is true, the cluster has more
+    /// members to restart and keeps its rollout slot. Otherwise the slot is released, so that another cluster can
+    /// restart.
     pub(crate) fn record_member_recovered(&self, cluster: &ClusterKey, needs_slot: bool) {
         self.has_succeeded.store(true, Ordering::Relaxed);
         if needs_slot {
@@ -179,8 +184,10 @@ impl FleetRollout {
 }
 
 impl ReconcileMemory {
-    /// Returns whether a user's edit (`is_edited`) is waiting to be rolled out. Remembers the edit until no pod is
-    /// outdated. Restarts for an edit are exempt from the limit on restarts after an operator upgrade.
+    /// Returns whether the cluster's current rollout includes a user's edit. Once `is_edited` is true, the result stays
+    /// true until no pod is outdated.
+    ///
+    /// The limit on restarts after an operator upgrade does not apply to such a rollout.
     pub(crate) fn track_user_edit_during_rollout(
         &self,
         cluster: &EtcdCluster,

@@ -18,10 +18,13 @@ const API_RESPONSE_TTL: Duration = Duration::from_secs(1);
 pub(super) struct RememberedStatus {
     written: Option<WrittenStatus>,
     written_at: Option<Instant>,
-    /// Whether the status in `written` was written by a task other than the running reconcile.
+    /// Whether a background task stored `written` during the current reconcile, and the reconcile has not yet picked it
+    /// up.
     is_concurrent: bool,
     response: Option<RecentApiResponse>,
-    /// The EtcdCluster's UID, and a status that the PVC annotations reflect but that is not written yet.
+    /// The EtcdCluster's UID, and a status that was used to annotate the PVCs but has not been written to the API
+    /// server. If that write fails, the next reconcile uses this status, because the stored one would revert the
+    /// annotations.
     annotated: Option<Box<(Option<String>, EtcdClusterStatus)>>,
 }
 
@@ -58,7 +61,8 @@ impl ReconcileMemory {
         })
     }
 
-    /// Remembers a `status` that the operator just wrote, for use until the cache has a newer version of `cluster`.
+    /// Remembers the `status` that the operator just wrote. Later reconciles use this copy until the watch cache has a
+    /// newer version of `cluster`.
     pub fn record_status_write(&self, cluster: &EtcdCluster, status: EtcdClusterStatus) {
         let seen = cluster.resource_version();
         self.with_cluster_memory(cluster, |state| {
@@ -67,7 +71,9 @@ impl ReconcileMemory {
         });
     }
 
-    /// Sets or clears the status that the PVCs are annotated with ahead of the status write.
+    /// Remembers `status` as the source of the PVCs' annotations, or forgets it if `None`. The PVCs are annotated
+    /// before the status is written. If that write fails, the next reconcile would otherwise revert them to the older
+    /// status.
     pub(crate) fn set_annotated_status(
         &self,
         cluster: &EtcdCluster,
@@ -77,7 +83,8 @@ impl ReconcileMemory {
         self.with_cluster_memory(cluster, |state| state.status.annotated = annotated);
     }
 
-    /// Returns the status that the PVCs were annotated with, if writing that status failed.
+    /// Returns the status from which the PVC annotations were last computed, if the write of that status to the
+    /// EtcdCluster then failed. The caller uses it because the older, stored status would revert those annotations.
     pub(crate) fn annotated_status(&self, cluster: &EtcdCluster) -> Option<EtcdClusterStatus> {
         self.with_cluster_memory(cluster, |state| {
             let (uid, status) = state.status.annotated.as_deref()?;
@@ -107,7 +114,8 @@ impl ReconcileMemory {
         self.with_cluster_memory(cluster, |state| Some(state.status.written_at?.elapsed()))
     }
 
-    /// Records an EtcdCluster that the API server just returned.
+    /// Remembers the EtcdCluster that the API server just returned, because it may be newer than the copy in the watch
+    /// cache.
     pub fn record_live_cluster(&self, cluster: &EtcdCluster) {
         let response = RecentApiResponse {
             spec: DesiredStateVersion::from_cluster(cluster),

@@ -111,7 +111,8 @@ struct MetricsInner {
     registry: Registry,
 }
 
-/// Returns a histogram with buckets from 5 ms to 40 s, which covers a reconcile that hits every timeout.
+/// Returns a histogram with buckets from 5 ms to 40 s. The upper bound is high enough for a reconcile in which every
+/// request times out.
 fn duration_histogram() -> Histogram {
     Histogram::new(exponential_buckets(0.005, 2.0, 14))
 }
@@ -192,7 +193,8 @@ impl Metrics {
         *self.lock_state() = state;
     }
 
-    /// Restricts per-cluster series to the clusters in these caches.
+    /// Sets the caches that list the existing EtcdClusters. The metrics of a cluster that is in none of them are
+    /// dropped.
     pub(crate) fn set_cluster_stores(&self, clusters: Vec<Store<EtcdCluster>>) {
         self.0.clusters.set_cluster_caches(clusters);
     }
@@ -237,8 +239,8 @@ impl Metrics {
         self.0.clusters.record_success(cluster);
     }
 
-    /// Records a failed reconcile. Returns `true` if the previous reconcile succeeded or failed with another error
-    /// class.
+    /// Records a failed reconcile. Returns `true` if the failure is new, or `false` if the cluster's previous reconcile
+    /// failed with the same error `class`.
     pub(crate) fn record_reconcile_failure(&self, cluster: &EtcdCluster, class: &str) -> bool {
         self.count_error(class);
         self.0.clusters.record_failure(cluster, class)

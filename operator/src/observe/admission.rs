@@ -22,7 +22,8 @@ use crate::{
 };
 
 /// Creates the pod and PVC of member `ordinal` as a dry run, and returns the API server's rejection, if any. Skips the
-/// PVC if `has_claim` is true. Returns `None` if the objects are admitted, or if the operator may not do the dry run.
+/// PVC if it already exists (`has_claim`). Returns `None` if the objects are admitted, or if the dry run is
+/// inconclusive, for example because the operator lacks permission.
 pub async fn admission_rejection(
     kube: &Client,
     identity: &ClusterIdentity,
@@ -79,7 +80,8 @@ fn owner_reference(set: &StatefulSet) -> Option<OwnerReference> {
     Some(owner)
 }
 
-/// Fragments of the API errors for a forbidden or unsupported dry run. Such errors say nothing about the object.
+/// Fragments of the API errors that mean that the dry run itself is forbidden or unsupported. Such an error does not
+/// tell whether the API server would accept the object.
 const DRY_RUN_UNAVAILABLE_ERRORS: [&str; 2] =
     ["cannot create resource", "does not support dry run"];
 

@@ -108,8 +108,8 @@ impl ObjectCaches {
 
     /// Returns the cluster's Kubernetes objects from the caches.
     ///
-    /// A deleted cluster of the same name may have left objects behind. They are included, because the operator must
-    /// update them or wait for their deletion. Leftover pods and etcd configuration are not included.
+    /// Pods and etcd configuration left by a deleted cluster of the same name are excluded. Its other leftover objects
+    /// are included, because the operator must update them or wait for their deletion.
     #[must_use]
     pub fn cluster_objects(
         &self,
@@ -296,8 +296,8 @@ impl ObjectCaches {
     }
 }
 
-/// Reads a bootstrapped cluster's StatefulSet and ConfigMap from the API server if the caches have neither. Returns
-/// `live`, the cached objects, with any that were found added.
+/// Returns the cached objects in `live`. If the cluster is bootstrapped but `live` has neither its StatefulSet nor its
+/// ConfigMap, reads those two from the API server and adds them to the result, if they exist.
 pub(crate) async fn fetch_uncached_objects<'a>(
     live: &'a LiveObjects,
     cluster: &EtcdCluster,

@@ -66,14 +66,14 @@ struct PooledConnection {
 }
 
 impl ConnectionPool {
-    /// Returns a handle to the same pool with one cluster's TLS settings. `allows_plaintext` allows falling back to
-    /// plaintext.
+    /// Returns a handle to the same pool that uses one cluster's TLS settings. If `allows_plaintext` is true, a failed
+    /// TLS connection to a member is retried in plaintext.
     #[must_use]
     pub fn with_tls(&self, tls: Option<TlsClient>, allows_plaintext: bool) -> Self {
         Self { tls, may_be_plain: allows_plaintext, ..self.clone() }
     }
 
-    /// Returns a handle to the same pool with the credentials of `cluster`.
+    /// Returns a handle that shares this pool's connections, but connects with the credentials of `cluster`.
     pub(crate) fn with_cluster_credentials(
         &self,
         cluster: &EtcdCluster,
@@ -96,8 +96,8 @@ impl ConnectionPool {
         if self.external.login.is_some() { STATUS_TIMEOUT + LOGIN_TIMEOUT } else { STATUS_TIMEOUT }
     }
 
-    /// Returns the TLS clients to try, in order, for the external member at `host`. The flag is true for the client
-    /// that uses the credentials from `spec.bootstrap.join`.
+    /// Returns the TLS clients to try, in order, for the external member at `host`. Each client is paired with a `bool`
+    /// that is true if the client uses the credentials from `spec.bootstrap.join`.
     pub(super) fn external_tls_clients(&self, host: &str) -> Vec<(TlsClient, bool)> {
         let for_host = |tls: &Option<TlsClient>| tls.as_ref()?.for_host(host).ok();
         let joined = for_host(&self.external.tls).map(|it| (it, true));

@@ -19,7 +19,7 @@ use crate::{
     etcd::{KvHash, MemberClient, MemberStatusResponse},
 };
 
-/// The PVCs of the initial members are normally all created within this period.
+/// The longest normal gap between the creation times of the initial members' PVCs.
 const INITIAL_PVC_CREATION_PERIOD: SignedDuration = SignedDuration::from_secs(1);
 
 impl Observed {
@@ -38,8 +38,8 @@ struct KeyspaceHash {
     hash: u32,
 }
 
-/// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. The result is cached, and
-/// computed again once all the members that it names have been removed.
+/// Finds the corrupt members during a CORRUPT alarm, by comparing the members' data hashes. Reuses the previous verdict
+/// in `observed` if it was inconclusive, or if a member that it found corrupt is still a voter.
 pub(super) async fn check_corruption(
     observed: &Observed,
     dial: &dyn Dial,
@@ -98,9 +98,10 @@ pub(super) async fn check_corruption(
     }
 }
 
-/// Whether the majority may only be copies of one corrupt member. Separate faults do not give equal hashes, so if
-/// minority members agree, corruption has spread on one side. That may be the majority if one of its members is newer.
-/// A voter without a comparable hash might agree with the minority.
+/// Whether the members with the majority hash might all be copies of one corrupt member. True if a `minority` member
+/// joined before a majority member, and its hash may be shared by a second member. Separate faults do not give equal
+/// hashes, so equal hashes on both sides mean that one side has copied corrupt data. A voter without a comparable hash
+/// counts as possibly sharing the minority's hash.
 fn may_majority_be_corrupt(
     minority: &BTreeSet<u64>,
     voter_count: usize,

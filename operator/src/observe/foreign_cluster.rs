@@ -63,8 +63,9 @@ fn discard_reports_where(
     has_discarded
 }
 
-/// Returns a message for the user if the pod's etcd exited because its port is in use. The port conflict may be the
-/// only sign of an unrelated etcd on the node, because the operator cannot query that etcd if it uses TLS.
+/// Returns a message for the user if the pod's etcd exited because its port is in use. An unrelated etcd on the same
+/// node may hold the port. If that etcd uses TLS, the operator cannot query it, so the port conflict is the only sign
+/// of it.
 pub(super) fn port_conflict_message(pod: &PodView) -> Option<String> {
     let exit = pod.last_exit.as_ref().filter(|_| !pod.running)?;
     let is_in_use = exit.message.contains("bind: address already in use");

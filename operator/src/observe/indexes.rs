@@ -22,7 +22,8 @@ pub(crate) struct ClusterIndexes {
     pub(crate) users: IndexedStore<EtcdUser>,
 }
 
-/// The EtcdUsers that refer to one cluster, each list sorted by name.
+/// The EtcdUsers that refer to one cluster, split into those accepted and those over the limit. Both lists are sorted
+/// by name.
 pub(crate) struct ClusterUsers {
     pub(crate) accepted: Vec<Arc<EtcdUser>>,
     /// The users beyond [`MAX_USERS_PER_CLUSTER`]. They get neither a certificate nor access.

@@ -19,10 +19,12 @@ use crate::{
     tls::TlsClient,
 };
 
-/// Checks whether the cluster to be joined, `target`, accepts the operator's credentials and the peer certificates.
+/// Checks whether `target`, the etcd cluster to be joined, accepts the operator's credentials and the peer
+/// certificates.
 ///
 /// # Errors
-/// Returns a message for the user if no member says whether the credentials have the `root` role.
+/// Returns a message for the user if the operator cannot log in, or cannot find out from any member whether the
+/// credentials have the `root` role.
 pub(super) async fn check_join_target_access(
     target: &JoinTargetCluster,
     endpoints: &[String],
@@ -121,7 +123,9 @@ fn classify_peer_failure(failed: &HttpGetError) -> PeerTlsProblem {
     }
 }
 
-/// Sets `observed.status.join.authentication` if freshly restored data has authentication that no operator enabled.
+/// Sets `observed.status.join.authentication` if a cluster that is being created from a backup already has etcd
+/// authentication enabled. Skips this if the data contains the operator's shared client role, which shows that an
+/// operator enabled authentication and not the user.
 pub(super) async fn record_restored_auth(
     observed: &mut Observed,
     dial: &dyn Dial,
@@ -143,8 +147,8 @@ pub(super) async fn record_restored_auth(
     }
 }
 
-/// Checks whether etcd authentication is still enabled after a join. If not, sets `observed.status.join.authentication`
-/// to `false`.
+/// Asks a voter whether etcd authentication, which was inherited from a joined cluster or a restored backup, is still
+/// enabled. If not, clears `authentication` and `users` in `observed.status.join`.
 pub(super) async fn clear_auth_status_if_disabled(
     observed: &mut Observed,
     dial: &dyn Dial,

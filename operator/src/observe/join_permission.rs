@@ -129,8 +129,9 @@ struct JoinPermissionChecker<'a> {
 }
 
 impl JoinPermissionChecker<'_> {
-    /// Checks, before connecting, that the join endpoints are permitted. The operator must not send credentials to an
-    /// EtcdCluster that has not approved the join, because the response would reveal whether they are valid.
+    /// Checks, before connecting, that the operator may contact the endpoints in `spec.bootstrap.join`. The operator
+    /// must not send credentials to an EtcdCluster that has not approved the join, because the response would reveal
+    /// whether the credentials are valid.
     async fn check_endpoints(&self, connections: &ConnectionPool) -> Result<(), JoinDenied> {
         if let Some(endpoint) = self.endpoints.iter().find(|url| !self.is_url_allowed(url)) {
             let (endpoint, namespace) = (endpoint.clone(), self.identity.namespace.clone());

@@ -35,7 +35,7 @@ pub struct JoinTargetMember {
     pub serves_metrics: bool,
 }
 
-/// The results of the checks of a join target's authentication and peer TLS.
+/// The results of checking the authentication and peer TLS of the etcd cluster that is to be joined.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinTargetAccess {
     /// Whether authentication is enabled and the operator's credentials have the `root` role.
@@ -57,6 +57,6 @@ pub enum PeerTlsProblem {
     Untrusted(String),
     /// The member rejects the new members' certificate.
     Rejected,
-    /// The connection failed for the given reason, which leaves both certificates unchecked.
+    /// The connection failed for the given reason, before either side could verify the other's certificate.
     Unreachable(String),
 }

@@ -53,9 +53,10 @@ pub(crate) struct KubernetesObserver<'a> {
 }
 
 impl KubernetesObserver<'_> {
-    /// Adds the state that is not in the caches to `objects`, such as name conflicts and rejected pods.
+    /// Adds to `objects` the state that the caches do not hold, such as name conflicts and pods that the API server
+    /// rejects.
     ///
-    /// Returns `true` if member pods are missing although the API server would accept them.
+    /// Returns `true` if member pods are missing, but a dry run shows that the API server would allow their creation.
     pub(crate) async fn add_uncached_state(
         &self,
         objects: &mut ClusterObjects,

@@ -81,7 +81,8 @@ pub async fn observe_etcd_members(
     observed
 }
 
-/// Remembers how far a disabled continuous backup got, because the store can still restore that revision.
+/// If continuous backup has been disabled, sets `observed.logged_revision` to the last revision that the log archiver
+/// stored. The operator keeps this revision because it can still be restored from the backup store.
 async fn observe_last_revision_of_disabled_archiver(observed: &mut Observed, dial: &dyn Dial) {
     let Some(backups) = observed.backups.as_ref().filter(|it| it.options.continuous.is_none())
     else {

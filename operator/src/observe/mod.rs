@@ -112,7 +112,7 @@ pub struct Observed {
     /// Each member's status response or error, by ordinal. Absent for pods without an IP address.
     pub reports: BTreeMap<u32, Result<MemberStatusResponse, String>>,
     /// The ID of a member in split brain: it lost its data and then bootstrapped a separate, empty cluster. Read from
-    /// `status.members[].beganAgain`. The member's entry in `reports` is replaced by an error.
+    /// `status.members[].beganAgain`. In `reports`, the operator replaces this member's status response with an error.
     pub second_cluster: Option<u64>,
     /// Database status of each responding member, by ordinal.
     pub databases: BTreeMap<u32, DatabaseStatus>,
@@ -122,10 +122,12 @@ pub struct Observed {
     /// opens its client port only after it has reached a quorum.) The operator takes these values from etcd's metrics,
     /// and only while the member list is unknown.
     pub unserved: BTreeMap<u32, u64>,
-    /// The MVCC revision of each running member, by ordinal. Taken from etcd's metrics, and only while the member list
-    /// is unknown. Unlike the applied index, the revision does not go backwards when etcd is killed.
+    /// The MVCC revision of each running member, by ordinal. The operator reads these values from etcd's metrics, and
+    /// only while it cannot get the member list. Unlike the applied index, the revision does not go backwards when etcd
+    /// is killed.
     pub revisions: BTreeMap<u32, u64>,
-    /// The last etcd revision that the continuous backup has stored. Set only without quorum, or once it is disabled.
+    /// The last etcd revision that continuous backup has stored. Set only while the cluster has no quorum, or after
+    /// continuous backup has been turned off.
     pub logged_revision: Option<i64>,
     /// The result of comparing the members' data after a CORRUPT alarm.
     pub corruption: CorruptionVerdict,
@@ -142,14 +144,16 @@ pub struct Observed {
     pub membership: Membership,
     /// External members, which this operator does not run.
     pub others: ExternalMembers,
-    /// Why this EtcdCluster is not permitted to add its first member to the existing etcd cluster that it is joining.
+    /// Why this EtcdCluster may not join the existing etcd cluster that its status records. Set only while none of this
+    /// EtcdCluster's own members is in that cluster.
     pub join_denied: Option<String>,
     /// Objects that have a name the cluster needs but belong to another owner.
     pub strangers: Vec<UnownedObject>,
     /// The most recently deleted EtcdCluster with this name whose PVCs still exist. `None` if the user has chosen to
     /// adopt or ignore those PVCs, or if this cluster is already bootstrapped.
     pub earlier: Option<DeletedCluster>,
-    /// The deleted EtcdClusters with this name that left PVCs behind, except the most recent one (see `earlier`).
+    /// The older deleted EtcdClusters that had this cluster's name and left PVCs behind. Excludes the most recently
+    /// deleted one, which is in the `earlier` field.
     pub still_earlier: Vec<DeletedCluster>,
     /// The state of a restore, either at bootstrap or in place.
     pub restore: Option<RestoreView>,
@@ -217,7 +221,8 @@ pub struct PodView {
     /// Whether the startup probe has succeeded: etcd has fetched the membership and takes part in Raft, though it may
     /// not serve clients yet.
     pub joined: bool,
-    /// Whether the operator has annotated the pod to make the kubelet retry it immediately after its PVC was bound.
+    /// Whether the operator has annotated the pod to end the kubelet's volume mount back-off. The operator does this if
+    /// the pod is still stuck after its PVC is bound.
     pub resynced: bool,
     /// Whether the operator has annotated the pod to make the kubelet update the mounted etcd configuration file.
     pub refreshed: bool,
@@ -298,8 +303,8 @@ pub struct ClaimView {
     pub restored: Option<String>,
     /// For an in-place restore, the ID of the etcd cluster that the restored data replaces.
     pub replaces: Option<String>,
-    /// The name of an old data directory that an in-place restore left on this volume. Set only if a backup has that
-    /// data, in which case the next restore may delete the directory.
+    /// The name of an old data directory that an in-place restore left on this volume. Set only if a backup contains
+    /// that directory's data, so that the next restore may delete the directory.
     pub backed_up: Option<String>,
     /// Whether the EtcdCluster owns the PVC, so that both are deleted together.
     pub owned: bool,
@@ -316,8 +321,8 @@ pub struct ClaimView {
     pub created_for: Option<String>,
 }
 
-/// Which object is retained to preserve a former member's data: its PersistentVolume or its PVC. Applies to the members
-/// that a recovery from quorum loss removes.
+/// How the operator preserves the data of a member that a quorum recovery removes: by keeping the member's
+/// PersistentVolume, or by keeping its PVC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DroppedMemberDataRetention {
     /// The PersistentVolume is retained when the PVC is deleted.
@@ -357,8 +362,8 @@ pub struct StatefulSetView {
     pub owned: bool,
     /// Version of the operator's pod template format: see [`crate::resources::rendering::RENDERING_VERSION`].
     pub rendering: u32,
-    /// Whether the restart annotation is set on the pod template. Every new pod then inherits the annotation, so the
-    /// operator stops treating it as a request to restart the pod.
+    /// Whether the pod template has the annotation that requests a pod restart. If so, the operator ignores that
+    /// annotation on pods, because every new pod inherits it and would be restarted again.
     pub asks_for_restarts: bool,
     /// Whether the pod template has the `etcd.etcd.io/serving` label, which controls whether the client Service selects
     /// a pod.
@@ -483,10 +488,10 @@ impl Observed {
         self.status.members.iter().filter(|it| identity.ordinal_of_name(&it.name).is_none())
     }
 
-    /// Whether the status lists a voter that this operator does not run.
+    /// Whether the status lists an external voter, that is, one that this operator does not run.
     ///
-    /// Exception: if all external members are down, a voter that the user has approved for removal does not count. Such
-    /// a voter is still listed only because its removal needs a quorum.
+    /// If no external member responds, ignores the voters that the user has approved for removal. They are still listed
+    /// only because etcd cannot remove a member without quorum.
     #[must_use]
     pub fn has_external_voters(&self, identity: &ClusterIdentity) -> bool {
         let mut urls = self.recorded_external_members(identity).flat_map(|it| &it.endpoints);

@@ -13,7 +13,8 @@ const SPLIT_BRAIN_MESSAGE: &str = "the member has bootstrapped an empty cluster 
     then its pod";
 
 impl Observed {
-    /// Ignores the status report of a member that has bootstrapped its own empty cluster (`beganAgain` in the status).
+    /// If the EtcdCluster's status marks a member as `beganAgain` (it has bootstrapped its own empty cluster), replaces
+    /// that member's etcd status response with an error.
     pub fn discard_split_brain_report(&mut self) {
         let marked = self.status.members.iter().find(|it| it.began_again);
         self.second_cluster = marked.and_then(|it| parse_member_id(&it.id));

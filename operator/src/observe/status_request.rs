@@ -37,8 +37,8 @@ pub(super) enum StatusError {
 }
 
 impl StatusError {
-    /// Converts the error of a status request, given the outcome of the preceding login. After a login timeout, "login
-    /// required" is only a symptom, so it becomes `LoginTimedOut`.
+    /// Converts the error of a status request into a `StatusError`. If the preceding `login` timed out, a "login
+    /// required" error becomes `LoginTimedOut`, because the timeout is the real cause.
     pub(super) fn from_error_after_login(error: EtcdCallError, login: LoginOutcome) -> Self {
         match (error, login) {
             (EtcdCallError::WantsLogin, LoginOutcome::TimedOut) => Self::LoginTimedOut,

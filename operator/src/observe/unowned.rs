@@ -41,7 +41,8 @@ use crate::{
 pub struct UnownedObject {
     pub kind: String,
     pub name: String,
-    /// Description of the object's owner, for messages. It ends a sentence, and advice may follow it.
+    /// Description of the object's owner, to be placed at the end of a sentence in a message. The description may
+    /// itself continue with advice for the user.
     pub owner: String,
 }
 
@@ -58,10 +59,10 @@ pub(crate) enum OtherOperatorResources {
 }
 
 impl OtherOperatorResources {
-    /// Returns the name prefix of the other operator's PVCs, such as `data-demo`.
+    /// Returns the name prefix of the PVCs that another etcd operator creates for `cluster`, such as `data-demo`.
     ///
-    /// Those PVCs block the creation of a new cluster. To start empty anyway, the user sets the `start-empty`
-    /// annotation to this prefix.
+    /// While such PVCs exist, this operator does not bootstrap a cluster of that name. To get an empty cluster anyway,
+    /// the user sets the `start-empty` annotation to this prefix.
     fn claim_prefix(cluster: &str) -> String {
         format!("data-{cluster}")
     }
@@ -95,8 +96,8 @@ impl OtherOperatorResources {
 
 /// Detects whether a different etcd operator manages or has managed this EtcdCluster.
 ///
-/// If so, this operator must not write to the object, not even to its status. The API server would prune the spec
-/// fields that only the other operator defines.
+/// If so, this operator must not write to the object, not even to its status, because a write would make the API server
+/// prune the spec fields that only the other operator defines.
 pub(crate) fn detect_other_operator(
     cluster: &EtcdCluster,
     set: Option<&StatefulSet>,

@@ -47,7 +47,8 @@ pub enum AuditFinding {
     /// The plan promotes a learner although the responsive voters would not form a quorum afterwards.
     #[error("promoting learner {id:x} would leave only {left} of {voters} voters responding")]
     Promotion { id: u64, left: usize, voters: usize },
-    /// The plan removes a member for data loss although it responds, has its volume and is not corrupt.
+    /// The plan removes a member on the grounds of data loss, although the member responds, has its volume and is not
+    /// corrupt.
     #[error(
         "the plan removes member {0:x} for data loss, although the member responds and still has its volume"
     )]
@@ -63,7 +64,8 @@ pub enum AuditFinding {
          lose its data"
     )]
     DataGoesWithPod(u32),
-    /// The plan uses `force-new-cluster` while there is quorum, on several members, or without approval.
+    /// The plan sets `force-new-cluster` when that is not allowed: while the cluster has quorum, on several members at
+    /// once, or without the user's approval.
     #[error("the plan sets force-new-cluster {0}")]
     Forced(&'static str),
     /// The plan changes the membership while a member is running with `force-new-cluster`.
@@ -151,8 +153,8 @@ fn is_non_disruptive(observed: &Observed, action: &Action) -> bool {
 
 /// Whether `action` is a permitted restart after the loss of the CA private keys.
 ///
-/// A member that trusts only the lost CAs must restart to load a new CA. Members restart one at a time, so every other
-/// pod must be ready or already trust the current CAs.
+/// The restarted member must trust only the lost CAs, and so need the restart to load a new CA. Every other pod must be
+/// ready or already trust the current CAs. This makes the members restart one at a time.
 fn is_restart_after_ca_loss(desired: &Desired, observed: &Observed, action: &Action) -> bool {
     let Action::RestartPod { ordinal, why: RestartReason::Locked, .. } = action else {
         return false;
@@ -303,7 +305,8 @@ fn has_original_pvc(observed: &Observed, ordinal: u32, id: u64) -> bool {
     claim.is_some_and(|claim| !claim.terminating && known.is_none_or(|known| claim.uid == *known))
 }
 
-/// Checks that a working member is removed for replacement only if `spec.size` other voters hold the data.
+/// Checks that, if the plan removes a responding voter in order to replace its volume, at least `spec.size` other
+/// voters respond and so still hold a copy of the data.
 fn check_enough_data_copies(
     desired: &Desired,
     observed: &Observed,

@@ -10,13 +10,14 @@ use jiff::SignedDuration;
 use super::QuorumGate;
 use crate::{etcd::Member, observe::Observed, validate::Desired};
 
-/// How many log entries a member may be behind the leader and still count as caught up.
+/// How many Raft log entries a member may be behind the leader and still count as caught up.
 ///
-/// Waiting for a learner to catch up avoids promotions that etcd would reject. etcd requires 90 % of the leader's
-/// index.
+/// The operator waits for a learner to catch up, because etcd refuses to promote a learner that has reached less than
+/// 90 % of the leader's log index.
 pub(super) const MAX_LAG_ENTRIES: u64 = 1000;
 
-/// A member that has been unreachable for this long counts as dead during a scale-down. Longer than a node reboot.
+/// How long a member must be unreachable to count as dead during a scale-down. The timeout is longer than a node
+/// reboot, so that a rebooting member is not mistaken for a dead one.
 pub(super) const DEAD_MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// A cluster whose membership is known, with each managed member mapped to its ordinal.

@@ -49,8 +49,9 @@ impl Action {
 }
 
 impl Plan {
-    /// Returns the members that must not be put back into the client Service, if they are drained. Surplus members
-    /// stay out during the steps between two removals, but return as soon as the scale-down has to wait.
+    /// Returns the members that must stay out of the client Service if they are already drained. During a scale-down,
+    /// members beyond the desired size stay out between one removal and the next. They go back into the Service as soon
+    /// as the scale-down has to wait.
     pub(crate) fn members_to_keep_drained(
         &self,
         desired: &Desired,
@@ -86,8 +87,9 @@ impl Plan {
     }
 }
 
-/// Whether the drained pod with this ordinal may receive clients again, which normally requires that it runs a voter.
-/// The pod of a removed member stays ready for a while, and its ordinal may already belong to a new learner.
+/// Whether the drained pod with this ordinal may receive clients again. Normally the ordinal must belong to a voter.
+/// Readiness is not enough, because a removed member's pod stays ready for a while, even after a new learner has taken
+/// its ordinal.
 fn may_return_to_service(desired: &Desired, observed: &Observed, ordinal: u32) -> bool {
     let Some(members) = observed.membership.members() else {
         // Without a member list, a pod that does not respond returns only if clients have no other.
@@ -104,10 +106,10 @@ pub(super) fn is_only_serving_pod(observed: &Observed, ordinal: u32) -> bool {
     serving.map(|(it, _)| *it).eq([ordinal])
 }
 
-/// Whether the client Service must select pods by their serving label, so that a pod being drained gets no traffic.
+/// Whether the client Service's selector must include the `etcd.etcd.io/serving` label. This is needed while a ready
+/// pod is being drained, so that the pod gets no traffic.
 ///
-/// False until all pods and the pod template have that label. Otherwise the selector would also exclude unlabelled
-/// pods.
+/// False until all pods and the pod template have that label, because the selector would exclude unlabelled pods too.
 pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
     let pods = || observed.pods.values();
     template_has_serving_label(observed)
@@ -115,8 +117,9 @@ pub(crate) fn must_select_by_serving_label(observed: &Observed) -> bool {
         && pods().all(|pod| pod.serving_label.is_some() || pod.terminating)
 }
 
-/// Returns the serving members beyond the desired size. Returns none unless every member that stays is healthy and in
-/// the client Service, because clients may otherwise still need the surplus members.
+/// Returns the ordinals of the members beyond the desired size that still serve clients. The set is empty unless every
+/// member that stays is healthy and in the client Service, because clients may otherwise still need the surplus
+/// members.
 fn drainable_surplus_members(desired: &Desired, observed: &Observed) -> BTreeSet<u32> {
     // Pod readiness is not enough: a pod stays ready for most of a minute after its node fails.
     let can_take_clients = |ordinal| {

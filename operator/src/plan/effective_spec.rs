@@ -19,7 +19,8 @@ use crate::{
     validate::{Desired, EtcdRelease, image_repository, version_from_image},
 };
 
-/// How long a pod may take to start. After that, pending spec edits are applied at once, since they may fix the pod.
+/// How long a pod may take to start. If it takes longer, the operator immediately applies postponed spec edits, such as
+/// those that wait for a maintenance window, because they may fix the pod.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The spec that new pods are rendered from.
@@ -29,7 +30,7 @@ pub(crate) enum EffectiveSpec {
     Applied,
     /// The user's latest spec, including all pending edits.
     Pending,
-    /// The current spec, except for the etcd version: members stay on the given release.
+    /// The user's latest spec with all pending edits, except that members stay on the given etcd release.
     PendingOn(EtcdRelease),
 }
 
@@ -53,8 +54,8 @@ pub(crate) fn choose_spec(desired: &Desired, observed: &Observed, now: Timestamp
 
 /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
 ///
-/// Also true if only the etcd version is postponed ([`EffectiveSpec::PendingOn`]). The other edits still take effect,
-/// because the controller then plans with a copy of the spec that has the old version.
+/// If only the etcd version is postponed ([`EffectiveSpec::PendingOn`]), this returns `true`, but the controller then
+/// plans again with a copy of the spec that has the old version. That second plan applies the other edits.
 pub(super) fn keeps_current_pod_template(
     desired: &Desired,
     observed: &Observed,

@@ -103,9 +103,9 @@ impl QuorumGate {
         Self::check_quorum(self.healthy_count(), self.voter_count() + 1)
     }
 
-    /// Checks that this voter's pod can be restarted for a spec change. A voter that sees no leader can always be
-    /// restarted. With three or more voters, the check preserves quorum. With one or two, it accepts a brief outage,
-    /// because the user asked for the change.
+    /// Checks that the pod of voter `id` can be restarted for a spec change: either all other voters are healthy, or
+    /// this voter sees no leader anyway. With three or more voters, such a restart preserves quorum. With one or two,
+    /// it causes a brief outage, which is accepted because the user asked for the change.
     ///
     /// # Errors
     /// Fails if the voter has a leader and another voter is unhealthy.
@@ -118,8 +118,9 @@ impl QuorumGate {
         Err(QuorumError { healthy: sound, voters: self.voter_count(), needed: others })
     }
 
-    /// Whether the unhealthy voter `id` can be restarted safely. A voter without a leader always can. A voter with a
-    /// leader still counts towards quorum, so it is restarted only if all other voters have a leader too.
+    /// Whether the unhealthy voter `id` can be restarted without risking quorum. True if the voter reports no leader. A
+    /// voter that does report a leader still counts towards quorum, so it may be restarted only if all other voters
+    /// report a leader too.
     #[must_use]
     pub fn can_restart_unhealthy(&self, id: u64) -> bool {
         !self.with_leader.contains(&id) || self.with_leader.len() == self.voter_count()

@@ -82,7 +82,7 @@ pub struct Plan {
     pub protected_voters: u32,
     /// The one change to make, if any.
     pub action: Option<Action>,
-    /// Whether the live pod template is kept instead of being updated.
+    /// Whether the StatefulSet's pod template must stay unchanged, because a spec edit is postponed.
     pub keeps_template: bool,
     /// Whether the volumes are being shrunk: new PVCs get the size in the spec instead of the larger existing size.
     pub shrinks_volumes: bool,
@@ -174,8 +174,9 @@ fn plan_members(desired: &Desired, observed: &Observed, now: Timestamp) -> Plan 
     last_copy::retain_before_pod_deletion(plan, observed)
 }
 
-/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, unless the plan already has a step. This
-/// lets the user fix a restored member that fails to start by editing the spec.
+/// Adds a pod repair, such as a restart, to the `plan` of an in-place restore, if the plan has nothing else to do and
+/// etcd's member list is unavailable. If the restored member fails to start, the user can thus fix it by editing the
+/// spec.
 fn with_pod_repairs(plan: Plan, desired: &Desired, observed: &Observed, now: Timestamp) -> Plan {
     let is_idle = plan.action.is_none() && plan.restoring.is_none();
     if !is_idle || observed.membership.members().is_some() {
@@ -213,7 +214,8 @@ fn plan_without_etcd_login(desired: &Desired, observed: &Observed, now: Timestam
         .with_action_and_rule(rules::repair_without_quorum(desired, observed, now))
 }
 
-/// Plans for a cluster without quorum. If that yields no action, falls back to a repair that needs no quorum.
+/// Plans the next step for a cluster without quorum, such as a bootstrap or a quorum recovery. If that plan has no safe
+/// action, looks for a repair that needs no quorum, such as a volume expansion.
 fn plan_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -237,7 +239,8 @@ fn plan_without_quorum(
     }
 }
 
-/// Chooses between recovery, bootstrap and stopping while the membership is unknown.
+/// Plans the next step when the operator cannot read etcd's member list. If `spec.size` is 0, the plan stops the
+/// cluster. Otherwise it recovers an existing cluster, or bootstraps a new one.
 fn plan_unknown_membership(
     desired: &Desired,
     observed: &Observed,

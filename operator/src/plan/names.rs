@@ -2,8 +2,8 @@
 
 use super::{Action, Waiting};
 
-/// Defines `NAMES` and `name` from one list of variants. The `match` is exhaustive, so a variant
-/// that is missing from the list does not compile.
+/// Defines two items for an enum: the constant `NAMES`, which lists its variant names, and the method `name`.
+/// Compilation fails if the macro call omits a variant, because `name` uses an exhaustive `match`.
 macro_rules! variant_names {
     ($type:ident: $($variant:ident),+ $(,)?) => {
         impl $type {

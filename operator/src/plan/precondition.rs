@@ -13,11 +13,13 @@ use crate::{
 /// A condition that must still hold immediately before a step is executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Precondition {
-    /// The scale-down that removes the member with this ID is still requested, and no other member's PVC is deleted.
+    /// The member with this ID may still be removed for a scale-down: the spec is unchanged, and every other member
+    /// still has its PVC.
     IsTooMany(u64),
     /// The member with this ordinal still shows the same evidence of data loss.
     IsLost(u32, DataLoss),
-    /// The user still approves removing the external member with this ID, and all other members have a leader.
+    /// The user still approves removing the external member with this ID, and every other responding voter sees a
+    /// leader.
     IsDismissed(u64),
     /// All members except the one with this ordinal still have a leader.
     OthersAnswer(u32),
@@ -140,10 +142,10 @@ fn removal_preconditions(
     ]
 }
 
-/// Returns the preconditions for adding a learner.
+/// Returns the preconditions for adding a learner: each responding member that has no usable PVC in the operator's
+/// cache must also have none on the API server.
 ///
-/// If the cache shows that a responding member has no usable PVC, the API server must confirm that first. Otherwise a
-/// stale cache could make the operator add a replacement for an intact member.
+/// Otherwise a stale cache could make the operator add a learner to replace a member whose data is intact.
 fn preconditions_for_adding_learner(observed: &Observed) -> Vec<Option<Precondition>> {
     let serving =
         observed.pods.keys().filter(|ordinal| observed.report_by_ordinal(**ordinal).is_some());

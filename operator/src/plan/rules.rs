@@ -175,8 +175,8 @@ pub(super) fn evaluate_rules(
     (settled, None)
 }
 
-/// Returns the first repair action that is safe without quorum, and the name of the rule that proposed it. A pending
-/// volume expansion is also safe, and has the lowest priority.
+/// Returns the first repair action that is safe without quorum, and the name of the rule that proposed it. If no rule
+/// proposes a repair, falls back to a pending volume expansion, which needs no quorum either.
 pub(super) fn repair_without_quorum(
     desired: &Desired,
     observed: &Observed,
@@ -197,7 +197,8 @@ pub(super) fn grow_volumes(
     volumes::expand_next_volume(desired, observed).map(|action| (action, GROW_VOLUMES))
 }
 
-/// If no other rule has work, reports a spec that cannot be applied or a name clash with another owner's object.
+/// Reports a spec that cannot be applied, or an object of another owner that has a name that this cluster needs. The
+/// planner reaches this rule only if no other rule has work to do.
 fn report_rejected_spec(desired: &Desired, observed: &Observed) -> RuleOutcome {
     let version = desired.version_refused.map(Waiting::VersionRefused);
     let why = desired.refused.clone();

@@ -64,13 +64,14 @@ pub enum Task {
 pub enum BackupReason {
     /// The backup schedule was due at this time.
     Schedule(Timestamp),
-    /// The log archiver (the continuous backup pod) asked at this time for a full backup to resume from.
+    /// The log archiver (the continuous backup pod) needs a full backup before it can resume. Holds the time of its
+    /// request.
     Log(Timestamp),
     /// The backup precedes a change of etcd's minor version.
     Upgrade,
     /// The backup precedes the removal of the external members (those that this operator does not run).
     Removal,
-    /// The backup precedes an in-place restore from this source.
+    /// The backup saves the current data before an in-place restore replaces it. Holds the source of that restore.
     Restore(Box<RestoreSource>),
 }
 

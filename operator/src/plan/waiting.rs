@@ -44,7 +44,7 @@ pub enum Waiting {
     QuorumLost { loss: QuorumLoss, advice: String },
     /// The cluster is being rebuilt from one surviving member.
     Recovering { member: String, trouble: Option<String> },
-    /// A learner's pod is starting, or the leader may be unable to reach the learner.
+    /// A learner cannot be promoted yet, because its pod is still starting or the leader seems unable to reach it.
     LearnerStarting { member: String, trouble: Option<String> },
     /// A learner has not caught up with the leader's log.
     LearnerBehind { member: String, entries: u64 },
@@ -87,11 +87,12 @@ pub enum Waiting {
     Defragmentation { member: String, why: String },
     /// etcd cannot be upgraded or downgraded to `spec.version`.
     VersionRefused(VersionChangeError),
-    /// The spec is invalid for a reason that has no variant of its own.
+    /// The spec is invalid, and no more specific variant applies. `why` describes the problem.
     SpecRefused { why: String },
     /// Members are being replaced to give them new volumes. `left` counts the members that still have an old volume.
     VolumeReplacement { left: usize, why: String },
-    /// The spec asks for smaller volumes, but the operator will not replace them.
+    /// The spec asks for smaller volumes. Shrinking requires replacing the existing volumes, which the operator refuses
+    /// to do.
     VolumeShrinkRefused {
         wanted: String,
         has: String,
@@ -144,14 +145,16 @@ pub enum Waiting {
     LoginRequired,
     /// The API server rejected a write that the spec requires.
     KubernetesRefuses { what: String, why: String },
-    /// A rollout waits for the removal of the external `members`, whose minor version differs from the spec's.
-    /// `command` approves that removal, and is set only during a join that has no approval yet.
+    /// A rolling restart waits until the external `members` are removed, because they run a different etcd minor
+    /// version than the spec asks for. `command` is the kubectl command that approves the removal. It is set only if
+    /// this cluster joined those members and the user has not approved yet.
     RemovalBeforeRollout { members: String, command: Option<String> },
     /// Members are not added or removed while etcd has a `CORRUPT` alarm.
     CorruptAlarm,
     /// The external members lost their data and bootstrapped a new cluster with the same ID.
     ExternalClusterRecreated,
-    /// `member` is the only endpoint of the client Service, so its removal waits for the pod of the member `unready`.
+    /// The removal of `member` must wait, because its pod is the only endpoint of the client Service. `unready` names
+    /// the member whose pod must become ready first.
     OnlyEndpoint { member: String, unready: String },
 }
 
@@ -160,7 +163,7 @@ pub enum Waiting {
 enum WaitCategory {
     /// A normal step of an operation.
     Step,
-    /// A normal step that ends once a member's pod is running.
+    /// A normal step of an operation, in which the operator waits for a member's pod to start running.
     Start,
     /// A member is unhealthy. Reported as a fault, but may clear by itself once the member's pod is running.
     Unhealthy,

@@ -302,8 +302,8 @@ fn available_condition(
     new_condition(AVAILABLE, false, reason, message)
 }
 
-/// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members.
-/// Permanent quorum loss or a quorum recovery ends the wait for those members.
+/// Whether the cluster is still bootstrapping: it has no cluster ID yet, or is waiting for its initial members. A
+/// cluster that has permanently lost quorum, or is in a quorum recovery, no longer counts as waiting.
 fn is_first_start(observed: &Observed, plan: &Plan) -> bool {
     let is_lost =
         matches!(plan.waiting, Some(Waiting::QuorumLost { .. } | Waiting::Recovering { .. }));

@@ -12,7 +12,8 @@ use crate::{
     validate::Desired,
 };
 
-/// Returns the client URLs: `https` if every member serves TLS, and `http` if every member still accepts plaintext.
+/// Returns the client Service's URLs: an `https` URL if every member serves TLS, and an `http` URL if every member
+/// accepts plaintext. Both can apply at once. If neither does, returns the URLs that are already in the status.
 pub(super) fn client_endpoints(desired: &Desired, observed: &Observed) -> Vec<String> {
     let plain = desired.identity.client_service_url();
     let secure = plain.replacen("http://", "https://", 1);

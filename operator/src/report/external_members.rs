@@ -25,7 +25,8 @@ pub(super) fn cluster_being_joined<'a>(
 
 /// Computes `status.join`, the progress of joining an existing etcd cluster.
 ///
-/// `target` is the cluster to join. Only the reconcile that starts the join passes it.
+/// `target` is the cluster to join, whose authentication settings are copied into the status. It is `Some` only in the
+/// reconcile that starts the join.
 pub(super) fn join_status(
     desired: &Desired,
     observed: &Observed,
@@ -70,10 +71,10 @@ fn is_operator_managed(desired: &Desired, member: &Member) -> bool {
     desired.identity.ordinal_of_member(&member.peer_urls).is_some()
 }
 
-/// Computes `status.guest`: whether the etcd cluster is someone else's, and the operator only adds members to it.
+/// Computes `status.guest`: whether the operator only adds members to an etcd cluster that someone else manages.
 ///
-/// This becomes true when the operator joins an existing cluster, or when only external members remain. It stays true
-/// until the last external member is removed.
+/// The value becomes true when the operator joins an existing cluster, or when only external members (those that the
+/// operator does not manage) remain. It stays true until the last external member is removed.
 pub(super) fn has_joined_external_cluster(
     desired: &Desired,
     observed: &Observed,

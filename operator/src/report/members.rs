@@ -18,8 +18,9 @@ use crate::{
     validate::Desired,
 };
 
-/// Never reports a member as healthy if [`has_member_stopped`], even if it still responds. The task that reports
-/// stopped members uses the same check, and the two would otherwise keep overwriting each other's status.
+/// Returns the status of each member. A member for which [`has_member_stopped`] is true is reported as unhealthy, even
+/// if it still responds. A background task marks stopped members by the same rule. If the rules differed, that task and
+/// the reconcile would keep overwriting each other's status updates.
 pub(super) fn compute_member_statuses(
     desired: &Desired,
     observed: &Observed,
@@ -170,8 +171,8 @@ fn pvc_holding_member_data(
     (!(has_recorded_pvc && (is_newer || claim.terminating))).then_some(claim)
 }
 
-/// Returns the time at which the member stopped responding. It is `None` while the member responds, so a healthy
-/// cluster causes no status writes.
+/// Returns a member's `lastSeen` status field: the time at which it stopped responding. Returns `None` while the member
+/// responds, because an ever-changing timestamp would cause constant status writes for a healthy cluster.
 fn last_seen(before: Option<&MemberStatus>, is_responding: bool, now: Timestamp) -> Option<Time> {
     if is_responding {
         return None;
@@ -181,7 +182,9 @@ fn last_seen(before: Option<&MemberStatus>, is_responding: bool, now: Timestamp)
     before.last_seen.clone().or_else(|| Some(Time(truncate_to_seconds(now))))
 }
 
-/// Updates a member's previous status while the membership is unknown. No member counts as healthy without quorum.
+/// Returns an updated copy of the status entry `member`, for use when the member list cannot be read because quorum is
+/// lost. Marks the member as unhealthy even if it responds. Leaves the entry of an external member unchanged if the
+/// external members were not queried.
 pub(super) fn status_without_quorum(
     identity: &ClusterIdentity,
     observed: &Observed,

@@ -344,8 +344,8 @@ fn quorum_recovery_count(
 
 /// Returns the highest commit index that the members report while quorum is lost (`status.lostAtIndex`).
 ///
-/// Failing members may still commit an entry, so the value is updated until the status asks the user to approve a
-/// quorum recovery. It then stays fixed, unless the user's approval expires.
+/// At first the value follows the members' reports, because failing members may still commit an entry. It is frozen
+/// once the status asks the user to approve a quorum recovery, and is updated again only if that approval expires.
 fn commit_index_at_quorum_loss(
     desired: &Desired,
     observed: &Observed,
@@ -385,8 +385,8 @@ fn retained_volume_names(observed: &Observed) -> Vec<String> {
     all.into_iter().collect()
 }
 
-/// Whether the operator has no change to the cluster in progress. A change does not count as in progress if the
-/// operator rejected it, or if it is waiting for a maintenance window.
+/// Whether the operator is not currently changing the cluster. A pending change is ignored if the operator rejected it,
+/// or if it is waiting for a maintenance window.
 fn is_cluster_settled(
     desired: &Desired,
     observed: &Observed,
@@ -417,8 +417,10 @@ fn highest_member_version(observed: &Observed) -> Option<String> {
     versions.max().map(|version| version.to_string())
 }
 
-/// Returns the etcd versions recorded in the status, normally just `status.version`. Right after an external member has
-/// left, that field may be stale, so the remaining members' versions are returned instead.
+/// Returns the etcd versions recorded in the status, normally just `status.version`.
+///
+/// Right after an external member leaves, `status.version` may still be that member's version. In that case, returns
+/// the versions of the remaining members in `status.members`.
 fn recorded_member_versions(observed: &Observed) -> Vec<&String> {
     let is_listed = |recorded: &&MemberStatus| {
         let members = observed.membership.members();

@@ -53,7 +53,8 @@ fn certificate_transition(
     (was_valid != (is.status == "True")).then(|| transition_from_condition(is, reasons))
 }
 
-/// Builds the event for a changed condition. The event's reason depends on whether the condition is now `True`.
+/// Builds the Kubernetes event for a condition that has changed. The event's reason is `normal_reason` if the condition
+/// is now `True`, and `fault_reason` otherwise.
 fn transition_from_condition(
     condition: &Condition,
     [fault_reason, normal_reason]: [&str; 2],

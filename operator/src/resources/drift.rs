@@ -138,8 +138,8 @@ const FIELDS_UNSET_WHEN_ZERO: [&str; 11] = [
 /// Label maps, in which an empty string is a real value rather than an unset field.
 const LABEL_MAP_FIELDS: [&str; 3] = ["matchLabels", "nodeSelector", "selector"];
 
-/// Removes empty fields from a desired `spec`. The API server would drop such fields or fill in defaults. The live
-/// object would then never match the desired one, and every reconcile would apply the object again.
+/// Removes empty fields from a desired `spec`, because the API server would drop them or fill in defaults. If they
+/// stayed, the live object would never match the desired one, and every reconcile would apply the object again.
 pub(super) fn remove_unset_fields(spec: &mut Value) {
     match spec {
         Value::Object(fields) => {

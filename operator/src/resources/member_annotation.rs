@@ -5,15 +5,15 @@ use std::{fmt, str::FromStr};
 
 pub(crate) const MEMBER_ANNOTATION: &str = "etcd.etcd.io/member";
 
-/// A copy of `status.join.authentication` on the PVCs. It is a separate annotation, because earlier releases cannot
-/// parse additions to [`MEMBER_ANNOTATION`].
+/// The PVC annotation that holds a copy of `status.join.authentication`. The value is not part of
+/// [`MEMBER_ANNOTATION`], because earlier operator releases could not parse that annotation with an added field.
 pub(crate) const JOINED_AUTHENTICATION_ANNOTATION: &str = "etcd.etcd.io/joined-authentication";
 
-/// Marks the PVC of a member that a quorum recovery dropped. A cluster that adopts the PVC starts that member only
-/// if no other member has data.
+/// The annotation on the PVC of a member that was removed in a recovery from quorum loss. If a new cluster adopts the
+/// PVCs, it starts such members only if no other member has data, because they could form a second quorum.
 pub(crate) const DROPPED_MEMBER_ANNOTATION: &str = "etcd.etcd.io/dropped-member";
 
-/// The suffix of the annotation value if the cluster uses peer TLS.
+/// The last `/`-separated part of a [`MemberAnnotation`] value. Present only if the cluster uses peer TLS.
 const PEER_TLS_SUFFIX: &str = "tls";
 
 /// The member whose data a volume holds, as recorded in an annotation on its PVC.

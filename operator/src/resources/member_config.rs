@@ -42,7 +42,8 @@ pub fn bootstrap_config_files(
 }
 
 /// Renders the etcd config files for the members of an existing cluster, keyed by file name. `members` maps pod
-/// ordinals to member IDs. `started` holds the ordinals of the members that have run before.
+/// ordinals to member IDs. `started` holds the ordinals of the members that have run before. The `initial-cluster` of
+/// such a member lists only the member itself.
 #[must_use]
 pub fn config_files(
     desired: &Desired,
@@ -120,8 +121,8 @@ pub fn force_new_cluster_file(
 
 /// Appends `pod_uid`, the UID of the member's pod from before a quorum recovery, as a comment to each config file.
 ///
-/// During a quorum recovery, the operator must know whether the pod was recreated after the file was written. The
-/// member serves no requests at that time, so the operator compares pod UIDs instead.
+/// By comparing this UID with the current pod's, the operator can tell whether the pod was recreated after the file was
+/// written. It cannot ask the member, which serves no requests at that stage of the recovery.
 #[must_use]
 pub fn with_previous_pod_uid(
     mut files: BTreeMap<String, String>,

@@ -51,15 +51,17 @@ pub(crate) fn add_user_metadata(metadata: &mut Value, user: &PodMetadata) {
 /// namespace, duplicate members would start there and connect to the peers of the original cluster.
 const VELERO_EXCLUDE_LABEL: &str = "velero.io/exclude-from-backup";
 
-/// The annotation that records which default etcd settings (`EtcdOptionDefaults`) a cluster was created with.
+/// The annotation that records which set of default etcd settings (`EtcdOptionDefaults`) a cluster was created with.
 ///
-/// It is always set on the PVCs. It is set on the StatefulSet and ConfigMap only if the defaults are not etcd's own.
+/// The PVCs always have it. The StatefulSet and ConfigMap have it only if that set differs from etcd's built-in
+/// defaults.
 pub(crate) const ETCD_DEFAULTS_PROFILE_ANNOTATION: &str = "etcd.etcd.io/defaults";
 
 pub(crate) const LAST_VALID_SPEC_ANNOTATION: &str = "etcd.etcd.io/followed-spec";
 
-/// Returns [`owned_object_metadata`] plus the label that excludes the object from Velero backups. Used for objects that
-/// members need in order to start, so that a Velero restore cannot start duplicate members.
+/// Returns [`owned_object_metadata`] plus the label that excludes the object from Velero backups. Use it for objects
+/// that members need in order to start. Otherwise a Velero restore would recreate those objects and could start
+/// duplicate members.
 pub(crate) fn metadata_excluded_from_velero(desired: &Desired, name: &str) -> Value {
     let mut metadata = owned_object_metadata(desired, name);
     metadata["labels"][VELERO_EXCLUDE_LABEL] = json!("true");

@@ -18,8 +18,8 @@ use crate::{
     },
 };
 
-/// Renders the NetworkPolicy that restricts incoming connections to the members. It admits operator pods from any
-/// namespace, for use when the operator's namespace is unknown.
+/// Renders the NetworkPolicy that restricts incoming connections to the members. Use this function when the operator's
+/// namespace is unknown: the policy admits operator pods from any namespace.
 #[must_use]
 pub fn network_policy(desired: &Desired, options: &NetworkPolicyOptions) -> Value {
     network_policy_for_operator(desired, options, None)

@@ -36,7 +36,8 @@ pub const TEMPLATE_HASH_ANNOTATION: &str = "etcd.etcd.io/template-hash";
 /// the pod.
 pub(crate) const KUBELET_RESYNC_ANNOTATION: &str = "etcd.etcd.io/volume-bound";
 
-/// Returns the patch that sets [`KUBELET_RESYNC_ANNOTATION`], if the pod is unchanged since it was observed.
+/// Returns a patch that sets [`KUBELET_RESYNC_ANNOTATION`], which makes the kubelet retry starting the pod. The API
+/// server rejects the patch unless the pod still has this `uid` and `resource_version`.
 pub(crate) fn trigger_kubelet_sync_patch(uid: &str, resource_version: &str) -> Value {
     annotation_patch(uid, resource_version, json!({KUBELET_RESYNC_ANNOTATION: "true"}))
 }
@@ -62,8 +63,8 @@ pub(crate) fn serving_label_patch(uid: &str, resource_version: &str, serves: boo
 /// How long etcd keeps serving after its pod's deletion has begun, so that the Services drop the pod first.
 const PRE_STOP_SLEEP_SECONDS: u32 = 2;
 
-/// Gives the etcd container of a pod `template` a `preStop` hook that sleeps, unless the user has set a hook. The hook
-/// is not worth a restart, so it is left out of the pod template hash.
+/// Gives the etcd container of a pod `template` a `preStop` hook that sleeps, unless the user has set a hook. The pod
+/// template hash excludes this hook, so that adding it does not restart the members.
 pub(crate) fn add_pre_stop_sleep(template: &mut Value) {
     // The API server rejects a sleep that is longer than the grace period, which the user may have shortened.
     let grace_period = template["spec"]["terminationGracePeriodSeconds"].as_u64();
@@ -355,7 +356,8 @@ const LIVENESS_PERIOD_SECONDS: i64 = 10;
 const DEFRAG_BYTES_PER_SECOND: i64 = 50 << 20;
 
 /// Returns the liveness probe's `failureThreshold`. Defragmentation blocks the probe, so the threshold allows twice the
-/// time needed to defragment a full database. Clusters that use etcd's own default settings get a fixed threshold.
+/// time needed to defragment a full database. The exception is a cluster with [`EtcdOptionDefaults::Etcd`], which
+/// always gets the minimum threshold.
 fn liveness_failure_threshold(desired: &Desired) -> i64 {
     const MIN_FAILURE_THRESHOLD: i64 = 6;
     match desired.defaults {
@@ -367,17 +369,19 @@ fn liveness_failure_threshold(desired: &Desired) -> i64 {
     }
 }
 
-/// Returns how many bytes of live data a member can defragment without being restarted by its liveness probe. The probe
-/// fails during defragmentation. As a safety margin, only half of the time that the probe tolerates is used.
+/// Returns how many bytes of live data a member can defragment before the kubelet restarts it. The liveness probe fails
+/// during defragmentation, so the work must finish within `failureThreshold` probe periods. As a safety margin, the
+/// result is based on half of that time.
 pub(crate) fn max_defragmentable_bytes(desired: &Desired) -> i64 {
     liveness_failure_threshold(desired) * LIVENESS_PERIOD_SECONDS / 2 * DEFRAG_BYTES_PER_SECOND
 }
 
-/// Returns the readiness probe. A member is ready if it serves linearizable reads and is not a learner. Before etcd
-/// 3.5.19, a learner can pass the probe too.
+/// Returns the readiness probe, which passes if the member serves linearizable reads. Learners fail the probe in etcd
+/// 3.5.19 and later, but can pass it in older versions.
 ///
 /// The probe ignores the `NOSPACE` alarm, because a full database still serves reads and deletes. If etcd's compact
-/// hash check is on, it also ignores `CORRUPT`. Otherwise one corrupt member would make every member unready.
+/// hash check is on, the probe also ignores the `CORRUPT` alarm, because one corrupt member would otherwise make every
+/// member unready.
 fn readiness_probe(desired: &Desired) -> Value {
     let checks_hashes = desired.options.compact_hash_check == Some(true);
     let path = match (desired.version.has_livez(), checks_hashes) {

@@ -77,8 +77,9 @@ pub struct InitialCluster {
 impl InitialCluster {
     /// Computes the member count and `initial-cluster-token` for an attempt to bootstrap the cluster.
     ///
-    /// Both inputs come from PVC annotations. `initial_specs` identifies the spec that each PVC was created for
-    /// ([`INITIAL_SPEC_ANNOTATION`]). `limit` may lower the member count ([`INITIAL_SIZE_LIMIT_ANNOTATION`]).
+    /// `initial_specs` holds each PVC's [`INITIAL_SPEC_ANNOTATION`], which identifies the spec that the PVC was created
+    /// for. `limit` is a PVC's [`INITIAL_SIZE_LIMIT_ANNOTATION`], which can lower the member count. A spec edit or a
+    /// lower member count changes the token, so that data from an earlier attempt is not reused.
     pub(crate) fn new<'a>(
         desired: &Desired,
         mut initial_specs: impl Iterator<Item = Option<&'a str>>,
@@ -109,7 +110,8 @@ impl InitialCluster {
         compute_etcd_cluster_id((0..self.members).map(|it| self.member_id(identity, it)).collect())
     }
 
-    /// Returns `CLUSTER_ID/PVC_UID`, the value of [`SEED_INPUTS_ANNOTATION`] that an up-to-date seed pod must have.
+    /// Returns `CLUSTER_ID/PVC_UID`, the expected value of [`SEED_INPUTS_ANNOTATION`] on the pod that initializes a
+    /// member's volume (the seed pod). A seed pod with a different value is outdated.
     pub(crate) fn seed_inputs_annotation_value(
         &self,
         desired: &Desired,
@@ -152,7 +154,8 @@ pub(crate) fn seed_pod(
     json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
 }
 
-/// Adds the member's PVC to the pod `spec`, and makes the members' ConfigMap optional: it does not exist yet.
+/// Adds the member's PVC to the pod `spec`. Also marks the volume of the members' ConfigMap as optional, because that
+/// ConfigMap does not exist yet when this pod starts.
 fn add_volumes(spec: &mut Value, identity: &ClusterIdentity, ordinal: u32) {
     let Some(volumes) = spec["volumes"].as_array_mut() else { return };
     let config_map = identity.config_map_name();

@@ -25,7 +25,8 @@ use crate::{
     cluster::{desired::Desired, identity::CLUSTER_UID_LABEL},
 };
 
-/// Returns the patch that sets only `replicas`, if the StatefulSet is unchanged since it was observed.
+/// Returns a patch that sets only `replicas`. The API server rejects the patch if the StatefulSet has changed since
+/// `set` was read.
 pub(crate) fn replicas_patch(set: &StatefulSet, replicas: u32) -> Value {
     let ObjectMeta { uid, resource_version, .. } = &set.metadata;
     json!({
@@ -37,7 +38,8 @@ pub(crate) fn replicas_patch(set: &StatefulSet, replicas: u32) -> Value {
 /// The annotation that the operator sets to make the StatefulSet controller sync again when a pod is missing.
 pub(crate) const POD_MISSING_ANNOTATION: &str = "etcd.etcd.io/pod-missing-at";
 
-/// Returns the patch that sets [`POD_MISSING_ANNOTATION`], if the StatefulSet is unchanged since it was observed.
+/// Returns a patch that sets [`POD_MISSING_ANNOTATION`] to `time`, which makes the StatefulSet controller sync again.
+/// The API server rejects the patch if the StatefulSet has changed since `set` was read.
 pub(crate) fn trigger_stateful_set_sync_patch(set: &StatefulSet, time: &str) -> Value {
     let seen = &set.metadata;
     annotation_patch(&seen.uid, &seen.resource_version, json!({POD_MISSING_ANNOTATION: time}))
@@ -68,7 +70,8 @@ pub(crate) fn restore_started_patch(uid: &str, resource_version: &str, backup: &
     annotation_patch(uid, resource_version, json!({RESTORE_IN_PROGRESS_ANNOTATION: backup}))
 }
 
-/// Returns the patch that marks a restore as complete, if the PVC is unchanged since it was observed.
+/// Returns the patch that annotates a PVC to mark its restore as complete. The API server rejects the patch if the
+/// PVC's UID or `resourceVersion` no longer equals `uid` or `resource_version`.
 pub(crate) fn restore_completed_patch(
     uid: &str,
     resource_version: &str,
@@ -117,16 +120,18 @@ pub(crate) fn adopt_claim_patch(
     }})
 }
 
-/// The PVC annotation that records the highest value that `spec.storage.size` has ever had. It explains why a PVC is
-/// larger than the spec: either the user lowered the spec, or the PVC itself was enlarged by hand or by an autoresizer.
+/// The PVC annotation that records the highest value that `spec.storage.size` has had. If a PVC is larger than the
+/// spec, this value tells the operator why: a value above the spec means that the user lowered the spec. Otherwise, the
+/// PVC was enlarged by hand or by an autoresizer.
 pub(crate) const LARGEST_SPEC_SIZE_ANNOTATION: &str = "etcd.etcd.io/largest-spec-size";
 
 /// The annotation that allows the operator to replace a PVC to change its StorageClass or size. Its value is the
 /// EtcdCluster's UID.
 ///
-/// The operator sets it only once the PVCs match the spec. So PVCs that differed from the start are not replaced, such
-/// as those adopted from a deleted cluster, or those whose spec edit an earlier release rejected. The exception is
-/// a StorageClass change that the deleted cluster had begun.
+/// The operator sets it once the PVCs match the spec, so that only a later spec edit causes a replacement. PVCs that
+/// never matched are kept: for example, those adopted from a deleted cluster, or those for which an earlier operator
+/// release rejected the spec edit. As an exception, adopted PVCs get the annotation if the deleted cluster was in the
+/// middle of a StorageClass change.
 pub const PVC_REPLACEMENT_ALLOWED_ANNOTATION: &str = "etcd.etcd.io/replaceable-by";
 
 /// The PVC annotation that records the StorageClass and size that the operator originally requested.
@@ -233,8 +238,9 @@ pub fn claim_template(desired: &Desired, name: String, size: &Quantity) -> Persi
     }
 }
 
-/// Renders a server-side apply patch that sets a PVC's owner and records which `member` stores its data there. The
-/// StatefulSet is never the owner (only the EtcdCluster can be), so deleting the StatefulSet keeps the data.
+/// Renders a server-side apply patch that sets a PVC's owner, and records which `member` stores its data there. The
+/// owner is the EtcdCluster if the retention policy is `Delete`; otherwise there is none. The StatefulSet is never the
+/// owner, so deleting the StatefulSet keeps the data.
 #[must_use]
 pub fn claim_ownership_patch(desired: &Desired, claim: &str, member: Option<&str>) -> Value {
     let mut annotations = json!({ARGOCD_NO_PRUNE_ANNOTATION.0: ARGOCD_NO_PRUNE_ANNOTATION.1});

@@ -230,7 +230,7 @@ pub(crate) fn client_from_secret(secret: &Secret) -> Option<(TlsClient, ActiveCe
 }
 
 /// The base name of the Secret keys `json.crt` and `json.key`, which hold a client certificate without a common name.
-/// It is for clients that log in with a password, such as all clients of etcd's JSON gateway.
+/// That certificate is for clients that log in with a password, such as all clients of etcd's JSON gateway.
 const ANONYMOUS_CERT_BASE_NAME: &str = "json";
 
 /// Renders the Secret that applications use to connect to the cluster.
@@ -366,7 +366,8 @@ pub(crate) fn read_previous_ca_bundles(secret: &Secret) -> Option<CaBundles> {
     serde_json::from_slice(secret_bytes(secret, PREVIOUS_CA_BUNDLES_KEY)?).ok()
 }
 
-/// Adds `bundles` to the `rendered` TLS Secret, replacing those in the `live` Secret.
+/// Stores `bundles`, the previous CA bundles that pods still mount, in the `rendered` TLS Secret. If `bundles` is
+/// empty, stores it only when the `live` Secret has an earlier value to overwrite.
 pub(crate) fn store_previous_ca_bundles(
     rendered: &mut Value,
     bundles: &CaBundles,
@@ -421,8 +422,8 @@ pub(super) fn secret_bytes<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]
     Some(&secret.data.as_ref()?.get(key)?.0)
 }
 
-/// Returns a Secret value as text, decoded lossily: PEM blocks are ASCII, but the comments around them may be in any
-/// encoding.
+/// Returns the value of `key` in `secret` as text. Invalid UTF-8 is replaced rather than rejected, because the comments
+/// around PEM blocks may be in any encoding. The blocks themselves are ASCII.
 pub(super) fn secret_text(secret: &Secret, key: &str) -> Option<String> {
     Some(String::from_utf8_lossy(secret_bytes(secret, key)?).into_owned())
 }

@@ -14,7 +14,8 @@ pub(crate) struct InvalidCertificateBundle;
 
 pub(crate) struct BundleEntry {
     pub(crate) der: CertificateDer<'static>,
-    /// The certificate as PEM. Valid input is kept as written, because this text can affect the pod template hash.
+    /// The certificate as PEM. Well-formed PEM input is not re-encoded, because different text could change the pod
+    /// template hash and so restart the members.
     pub(crate) pem: String,
 }
 

@@ -36,8 +36,8 @@ const LEAF_LIFETIME: SignedDuration = DAY.saturating_mul(365);
 pub(super) const LEAF_RENEW_BEFORE: SignedDuration = DAY.saturating_mul(120);
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE_PERIOD: SignedDuration = SignedDuration::from_hours(1);
-/// How long until all clients are assumed to trust a new CA. Every client certificate expires within this period. That
-/// forces each client to reload its TLS files, which include the new CA.
+/// How long the operator waits before it assumes that all clients trust a new CA. Every client certificate expires
+/// within this period, so each client must have reloaded its TLS files by then, and those files include the new CA.
 const TRUST_PROPAGATION_PERIOD: SignedDuration = LEAF_LIFETIME.saturating_add(DAY);
 
 impl CertKeyPair {
@@ -176,7 +176,7 @@ impl RotatingCa {
         self.current.issue(subject, now)
     }
 
-    /// Whether `ca` is one of these CAs, or an earlier CA that the operator generated for the same cluster.
+    /// Whether `ca` is the current CA, the next CA, or an earlier CA that the operator generated for the same cluster.
     pub(super) fn is_own_ca(&self, ca: &str) -> bool {
         let both = [&self.current, &self.next].map(|it| it.certificate.as_str());
         let cluster = || cluster_name_from_ca(ca);

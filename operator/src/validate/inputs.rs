@@ -19,7 +19,8 @@ pub(crate) struct CurrentMemberConfig {
     pub(crate) peers: Option<PeerConnections>,
     /// Whether the members' databases are ready for the requested minor version downgrade.
     pub(crate) may_go_back: bool,
-    /// The etcd version and image that members keep during a repair, even if the spec asks for others.
+    /// The etcd version and image that members keep while the spec's version change is postponed. Set when other spec
+    /// edits are applied in the meantime, for example to repair the cluster.
     pub(crate) held: Option<EtcdRelease>,
 }
 

@@ -142,10 +142,11 @@ fn with_current_backup_encryption(
     validate_without_template_hash(&cluster, DEFAULT_DOMAIN).is_ok().then_some(cluster)
 }
 
-/// Suspends backups in the fallback spec `last_valid` if `current` asks for encryption and `last_valid` does not.
-/// Returns whether backups were suspended.
+/// Suspends backups in `last_valid`, the spec that the operator uses while `current` is invalid, if only `current` asks
+/// for encryption. Returns whether backups were suspended.
 ///
-/// Unencrypted backups could leak secrets that the user believes to be protected.
+/// Otherwise the operator would take unencrypted backups, which could leak secrets that the user believes to be
+/// protected.
 fn suspend_unencrypted_backups(
     current: &EtcdClusterSpec,
     last_valid: &mut EtcdClusterSpec,

@@ -20,8 +20,8 @@ pub(crate) fn guard(id: usize, forced: bool, original: bool) -> bool {
     if *ACTIVE_MUTANT == Some(id) { forced } else { original }
 }
 
-/// Appends `id` to the `MUTANT_LOG` file, once. That file lists the mutants that would have changed a condition's
-/// value.
+/// Appends the mutant `id` to the `MUTANT_LOG` file, at most once per process. A mutant forces a condition to true or
+/// false. The file lists the mutants whose forced value differed from the condition's real value at least once.
 fn log_reached_mutant(id: usize) {
     let mut logged = LOGGED_MUTANTS.lock().expect("no thread panics while it logs");
     if !logged.contains(&id) {

@@ -24,8 +24,9 @@ const SPEC_FIELD_BY_CHANGE: [(ClusterChange, &str); 5] = [
 ];
 
 impl User {
-    /// Validates the adapter's manifests and patches with a strict dry run. Without this check, the API server would
-    /// silently drop a misspelt field, and the scenario would pass without testing the change.
+    /// Validates the manifests and patches in a third-party operator's adapter file, using a dry run with strict field
+    /// validation. Otherwise the API server would silently drop a misspelt field, and the scenario would pass without
+    /// testing the change.
     pub(super) async fn check_adapter_fields(
         &self,
         cluster: &Cluster,
@@ -87,9 +88,9 @@ pub(super) fn translate_patch(adapter: &Adapter, name: &str, spec: &Value) -> Op
 
 /// Adjusts `observation` so that the checks also work for a third-party operator.
 ///
-/// - Drops the violations in `forbidden_acts`, which apply only to this project's operator.
+/// - Clears `forbidden_acts`, because the rules behind those violations apply only to this project's operator.
 /// - Ignores pod memory limits and volume sizes that the spec does not set, so that any default is accepted.
-/// - Fills in an empty `endpoint` host with the address of a ready pod.
+/// - Fills in an empty `endpoint` host with the address of a ready pod, taken from `addresses`.
 pub(super) fn adapt_observation(
     mut observation: Observation,
     endpoint: Option<ClientEndpoint>,

@@ -29,8 +29,8 @@ pub(super) struct EtcdEndpointConnector {
     login: Mutex<Option<(String, String)>>,
 }
 
-/// The timeout of the read that checks whether the EtcdCluster serves requests. If that read fails, the client connects
-/// to the etcd members that the operator does not manage.
+/// How long a test client may take to connect to the EtcdCluster and read one key, to check that the cluster serves
+/// requests. If the check fails, the client falls back to the etcd members that the operator does not manage.
 const ENDPOINT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout for logging in to etcd on a new connection.

@@ -5,7 +5,7 @@ pub(super) const EXTERNAL_ETCD_NAME: &str = "elsewhere";
 
 /// The Secret that `spec.bootstrap.join.secretRef` names.
 pub(super) const JOIN_SECRET_NAME: &str = "elsewhere-join";
-/// The Secret that the external members mount.
+/// The name of the Secret with the TLS certificates that the members of the external etcd cluster mount.
 pub(super) const MEMBER_TLS_SECRET_NAME: &str = "elsewhere-tls";
-/// The Secret of the external cluster's clients.
+/// The Secret with the TLS certificate and key that the test's clients use to connect to the external etcd cluster.
 pub(super) const CLIENT_SECRET_NAME: &str = "elsewhere-client";

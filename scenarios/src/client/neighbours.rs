@@ -17,8 +17,8 @@ const UNRESPONSIVE_HOST: &str = "hanging.test";
 
 const LARGE_SPEC_BYTES: usize = 1_000_000;
 
-/// The nesting depth of a spec that is meant to break JSON parsing. serde_json allows 128 levels. That is enough to
-/// parse this EtcdCluster alone, but not inside a list response.
+/// The nesting depth of a spec that is meant to break JSON parsing. The EtcdCluster alone stays within serde_json's
+/// limit of 128 levels, but a list response that contains it exceeds the limit.
 const NESTED_SPEC_DEPTH: usize = 125;
 
 impl User {

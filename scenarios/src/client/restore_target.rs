@@ -107,7 +107,8 @@ impl User {
         Ok(())
     }
 
-    /// Checks that continuous backup has archived the state that `record_restore_target` saved. Describes any gap.
+    /// Checks that continuous backup has archived all writes up to the restore target that `record_restore_target`
+    /// saved. Returns `None` if it has, and otherwise a message that says what is missing.
     pub(crate) async fn check_restore_target_archived(
         &self,
         cluster: &str,

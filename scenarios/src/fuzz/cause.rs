@@ -160,8 +160,8 @@ impl OperatorActivityLog {
 
 /// Finds the planner rule that made the operator send a request, such as `DELETE pods demo-1`.
 ///
-/// Ignores rules that were active but cannot send this type of request. Failures are grouped by rule, and those rules
-/// vary by seed, so blaming them would split one bug into several groups.
+/// Only rules that can send this type of request are considered. Which other rules were active varies by seed, and the
+/// fuzzer groups failures by rule, so blaming one of those would split one bug into several groups.
 fn attribute_call_to_rule(
     request_text: &str,
     snapshot: &ClusterSnapshot,

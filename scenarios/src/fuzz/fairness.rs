@@ -33,11 +33,11 @@ pub fn check_passable(scenario: &Scenario) -> Result<(), &'static str> {
     scenario.instructions().try_for_each(|instruction| state.check_instruction(instruction))
 }
 
-/// Whether the shrunk scenario `smaller` still has the actions of `larger` that its status expectations depend on.
+/// Whether `smaller`, a shrunk version of `larger`, still has the actions that its status expectations depend on.
 ///
 /// For example, a scenario that expects an error in the status needs the edit that causes the error. The shrinker
-/// cannot tell which action is the cause. So it must keep the preceding `expect N members` count, and every action from
-/// that line to the expectation.
+/// cannot tell which action is the cause. So `smaller` must keep every action between such an expectation and the last
+/// `expect N members` line before it, and must keep the same N.
 pub(super) fn preserves_expectation_preconditions(larger: &Scenario, smaller: &Scenario) -> bool {
     let known = expectation_preconditions(larger);
     expectation_preconditions(smaller).iter().all(|cause| known.contains(cause))
@@ -60,7 +60,8 @@ fn expectation_preconditions(scenario: &Scenario) -> Vec<(&Expectation, u32, Vec
     causes
 }
 
-/// Whether `expectation` describes a state that an earlier action must cause, such as `Ready=False`.
+/// Whether `expectation` can hold only if an earlier scenario action caused it. For example, a cluster does not report
+/// `Ready=False` without a cause.
 fn depends_on_prior_actions(expectation: &Expectation) -> bool {
     match expectation {
         Expectation::StatusNames { .. } | Expectation::BackupNames { .. } => true,

@@ -21,7 +21,8 @@ pub struct FaultCounts {
     /// The number of faults that should have been injected but were not. Such a fault found no target, was cancelled,
     /// or was still waiting for its trigger when the run ended.
     pub missed: u64,
-    /// Faults that may not have been due yet when a failure ended the run. They do not count as missed.
+    /// The number of faults that were not injected, possibly only because a failure ended the run before they were due.
+    /// They do not count as `missed`.
     pub not_due: u64,
 }
 
@@ -46,7 +47,8 @@ impl AddAssign for FaultCounts {
 pub(super) struct FaultInjectionTracker<'a> {
     /// Every instruction, with the index of its step.
     lines: Vec<(usize, &'a Instruction)>,
-    /// For each executed instruction in `lines`, the latest time at which it can have run.
+    /// For each executed instruction in `lines`, an upper bound on the time at which it ran. The run's events do not
+    /// give an exact time for every instruction.
     executed_by: Vec<Duration>,
     steps_began: Vec<Duration>,
     /// The time and text of each injection.
@@ -106,9 +108,10 @@ impl<'a> FaultInjectionTracker<'a> {
         }
     }
 
-    /// Counts the injected and missed faults of a finished run.
+    /// Counts how many faults of a finished run were injected, missed or not yet due.
     ///
-    /// A fault that kills the operator during an API call counts as injected only if `situation_counts` shows the kill.
+    /// `situation_counts` says how often each situation occurred in the run. A fault that should kill the operator
+    /// during an API call counts as injected only if such a kill is among these situations.
     pub(super) fn count_faults(mut self, situation_counts: &BTreeMap<String, u64>) -> FaultCounts {
         let (mut landings, mut kills) = (FaultCounts::default(), situation_counts.clone());
         for (index, (step, line)) in self.lines.clone().into_iter().enumerate() {

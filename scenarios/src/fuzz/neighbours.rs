@@ -58,8 +58,8 @@ pub(super) fn maybe_add_other_tenant_clusters(mut scenario: Scenario, seed: Seed
     scenario
 }
 
-/// Returns instructions in which an EtcdCluster from another namespace tries to join the cluster under test. If
-/// `is_unscripted` is true, they sometimes first set the annotation that allows joins.
+/// Returns instructions that make an EtcdCluster from another namespace try to join the cluster under test. If
+/// `is_unscripted` is true, the instructions sometimes begin by annotating the cluster under test to allow joins.
 fn join_attempt_instructions(is_unscripted: bool, random: &mut SmallRng) -> Vec<Instruction> {
     let row = INPUT_TABLE.annotations.get(ALLOW_JOIN_ANNOTATION);
     let row = row.filter(|row| is_unscripted && random.random_bool(row.odds));

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use simulator::kubernetes::api::CreateDeleteCounts;
 
-/// The resource kinds that are compared. Endpoints and Leases are excluded, because faults alone change their counts.
+/// The resource kinds whose creations and deletions are compared with those of a fault-free run. Endpoints and Leases
+/// are excluded, because faults alone change their counts.
 const COMPARED_RESOURCE_KINDS: [&str; 6] = [
     "configmaps",
     "persistentvolumeclaims",

@@ -109,7 +109,8 @@ impl Shrinker<'_> {
     }
 
     /// Tries to remove blocks of instructions, last block first. The block size starts at half the scenario and is
-    /// halved after each pass, down to one. Large blocks save slow runs, since most instructions are irrelevant.
+    /// halved after each pass, down to one. Starting with large blocks needs fewer scenario runs, because most
+    /// instructions are irrelevant to the failure.
     fn remove_instructions(&mut self) {
         let mut width = instruction_count(&self.best).div_ceil(2);
         while width > 0 {

@@ -43,7 +43,8 @@ const RESTART_ALL_MEMBERS_PROBABILITY: f64 = 0.04;
 /// restore tests replay the archived writes on top of the snapshot.
 const CONTINUOUS_BACKUP_PROBABILITY: f64 = 0.5;
 
-/// Milliseconds allowed for a restore test to pass. CrashLoopBackOff can delay a pod by up to five minutes.
+/// Milliseconds allowed for a restore test to pass. The timeout is long because CrashLoopBackOff can delay a pod by up
+/// to five minutes.
 const RESTORE_TEST_TIMEOUT_MS: u64 = 600_000;
 
 /// Picks a random step that satisfies `is_eligible` and has a `heal everything` instruction, which ends the step's
@@ -145,7 +146,8 @@ pub(super) fn add_scheduled_restore_tests(steps: &mut [Step], random: &mut Small
 
 /// Returns the index of the step's last `wait` before its `heal everything` instruction, which is at `heal_index`.
 ///
-/// Callers insert an action before this wait, so that the operator has time to update the status before it is checked.
+/// Callers insert a user action before this wait, so that the operator has time to report the action's effect before
+/// the scenario checks the cluster's status.
 fn last_wait_before_heal(step: &Step, heal_index: usize) -> Option<usize> {
     let before_heal = &step.instructions[..heal_index];
     before_heal.iter().rposition(|it| matches!(it, Instruction::Do(Action::Wait(_))))
@@ -160,8 +162,9 @@ fn expects_running_members(step: &Step) -> bool {
     lines.any(|it| matches!(it, Instruction::Expect(Expectation::Members { count: 1.., .. })))
 }
 
-/// Makes a random step with faults create an EtcdUser. After the faults, etcd must accept that user's certificate. The
-/// step then deletes the EtcdUser, and etcd must deny the certificate. etcd authentication stays enabled afterwards.
+/// Adds an EtcdUser test to a randomly chosen step that injects faults. The step creates an EtcdUser and, once the
+/// faults are healed, expects etcd to accept the user's certificate. It then deletes the EtcdUser and expects etcd to
+/// deny the certificate. etcd authentication stays enabled afterwards.
 pub(super) fn add_etcd_user(steps: &mut [Step], random: &mut SmallRng) {
     let Some(within) = Span::from_millis(CONVERGE_TIMEOUT_MS) else { return };
     let chosen = pick_step_with_faults(steps, random, expects_running_members);
@@ -188,8 +191,9 @@ pub(super) fn add_second_cluster(steps: &mut [Step], random: &mut SmallRng) {
         .insert(at, SCALE_SECOND_CLUSTER.to_instruction_with_args([SlotValue::Number(2)]));
 }
 
-/// Inserts an expectation that the second cluster has `member_count` members. Returns the index of the step's `heal
-/// everything` instruction, or `None` if there is none.
+/// Inserts an expectation that the second cluster has `member_count` members, right after the step's first `heal
+/// everything` instruction. Returns that instruction's index. If the step has no such instruction, inserts nothing and
+/// returns `None`.
 fn insert_second_cluster_expectation(step: &mut Step, member_count: u32) -> Option<usize> {
     let healed = first_heal_index(step)?;
     let within = Span::from_millis(CONVERGE_TIMEOUT_MS)?;

@@ -18,8 +18,8 @@ pub(super) struct ScenarioTheme {
     pub middle: fn(&mut ScenarioGenerator) -> Option<Step>,
     /// Generates the scenario's last steps, which follow all others, including any in-place restore.
     pub end: fn(&mut ScenarioGenerator) -> Vec<Step>,
-    /// The background activity to insert into a random step of the scenario, such as a TLS change. Themes use this
-    /// instead of generating a separate step with `middle`.
+    /// An activity, such as a TLS change, that is inserted into a random step of the scenario. A theme that sets this
+    /// field needs no step of its own from `middle`.
     pub aside: Option<SideActivity>,
     /// The minimum cluster size that the theme needs.
     pub fewest_members: u32,
@@ -39,7 +39,8 @@ pub(super) struct ScenarioTheme {
     pub may_be_filled: bool,
     /// Whether the scenario restores a backup, which needs volumes that every node can mount.
     pub restores: bool,
-    /// Whether the scenario destroys most members' data. It then runs no clients, as acknowledged writes may be lost.
+    /// Whether the scenario destroys the data of a majority of the members. Such a scenario runs no test clients,
+    /// because acknowledged writes may be lost.
     pub loses_quorum: bool,
     /// Whether the scenario contains waits of several minutes, during which heavy client traffic is slow to simulate.
     pub waits_long: bool,

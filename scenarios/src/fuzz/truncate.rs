@@ -33,8 +33,8 @@ impl ScenarioPosition {
 
 /// Returns shortened copies of `scenario`, shortest first. `violation` says when the original violated an invariant.
 ///
-/// Each copy drops everything from one `wait` or `expect` line of the failing step onwards. It ends instead with a
-/// single wait, which lasts until shortly after the time of the violation.
+/// Each copy is cut off at a different `wait` or `expect` line of the failing step. That line and everything after it
+/// are replaced with one wait, which lasts until shortly after the time of the violation.
 pub(super) fn truncated_scenarios(
     scenario: &Scenario,
     violation: ScenarioPosition,

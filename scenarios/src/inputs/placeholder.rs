@@ -6,7 +6,8 @@ const PLACEHOLDER_PREFIX: &str = "${";
 
 pub(crate) const BACKUP_PLACEHOLDER: &str = "${backup}";
 
-/// Substituted for a placeholder whose value is unknown. It is invalid on purpose, so the operator must reject it.
+/// The text that replaces a placeholder whose value is not known. The text is deliberately invalid, so that the
+/// operator must reject an input that contains it.
 const UNKNOWN_PLACEHOLDER_VALUE: &str = "none";
 
 #[derive(Clone, Debug, Default)]
@@ -76,7 +77,8 @@ pub(crate) fn check_placeholder_names(text: &str) -> Result<(), UnknownPlacehold
     PlaceholderValues::default().expand(text).map(drop)
 }
 
-/// Whether `text` could be `template` with its placeholders filled in. Compares only up to the first placeholder.
+/// Whether `text` starts with the part of `template` before the first placeholder. If `template` has no placeholder,
+/// `text` must equal it.
 pub(crate) fn matches_template(template: &str, text: &str) -> bool {
     let parts = template.split_once(PLACEHOLDER_PREFIX);
     parts.map_or(template == text, |(literal, _)| text.starts_with(literal))

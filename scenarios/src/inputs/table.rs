@@ -45,8 +45,7 @@ pub(crate) struct SpecFieldInputs {
     pub(crate) needs: Vec<String>,
     /// Spec paths that must not be set together with this field.
     pub(crate) excludes: Vec<String>,
-    /// Values that this field forces on other fields, keyed by their paths. While this field is set, the forced value
-    /// is their only valid one.
+    /// The values that other spec fields must have while this field is set, keyed by the paths of those other fields.
     pub(crate) overrides: BTreeMap<String, Value>,
     /// The names of the prerequisite objects that must exist before this field is set.
     pub(crate) prepare: Vec<String>,
@@ -90,7 +89,8 @@ pub(crate) enum WhenSettable {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AnnotationEntry {
-    /// The annotation values to test. The API server accepts them all, but the operator must reject or ignore some.
+    /// The annotation values to test. "Valid" means only that the API server accepts them: the list includes values
+    /// that the operator must reject or ignore.
     pub(crate) valid: Vec<String>,
     pub(crate) odds: f64,
     /// Spec paths that must be set for the annotation to have any effect.

@@ -58,10 +58,10 @@ impl WriteLedger {
         self.last_cluster_id = cluster_id;
     }
 
-    /// Records a failed compare-and-swap, which found the value of `stored_write` in the key.
+    /// Records a compare-and-swap that failed because the key held the value of `stored_write`, not the expected value.
     ///
-    /// Each write builds on the previous value, so `stored_write` and its ancestors have survived. If the expected
-    /// value stems from any other acknowledged writes, those are recorded as lost.
+    /// Each write replaces the value of one predecessor, so writes form chains. The chain that leads to `stored_write`
+    /// has survived. Acknowledged writes that are only in the chain of the expected value are recorded as lost.
     pub(crate) fn record_failed_compare_and_swap(
         &mut self,
         stored_write: Option<WriteId>,

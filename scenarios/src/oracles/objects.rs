@@ -13,7 +13,8 @@ pub(crate) struct FlattenedObjects(BTreeMap<String, String>);
 const IGNORED_METADATA_KEY_PREFIXES: [&str; 3] =
     ["etcd.etcd.io/", "controller-revision-hash", "kubectl.kubernetes.io/"];
 
-/// Fields that are ignored, because Kubernetes assigns them or they are immutable.
+/// Fields that are ignored when two clusters' objects are compared, because Kubernetes assigns them or they are
+/// immutable.
 const IGNORED_FIELDS: [&str; 6] = [
     "clusterIP",
     "clusterIPs",

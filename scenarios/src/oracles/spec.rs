@@ -45,11 +45,13 @@ pub(crate) fn spec_rejection(cluster: &Value) -> Option<(&str, &str)> {
 
 #[derive(Debug, Default)]
 pub(crate) struct SpecOracle {
-    /// The spec generation that the operator rejects, and since when (cleared once checked). `None` during a fault.
+    /// The spec generation that the operator rejects, and when the rejection began. The time is cleared once this
+    /// oracle has checked the rejection, so that it is reported only once. The whole field is `None` during a fault.
     rejected: Option<(i64, Option<Duration>)>,
     /// The etcd version that members must keep until the user approves maintenance, as `(cluster UID, version)`.
     frozen_version: Option<(String, String)>,
-    /// Whether a fault installed an older CRD, which prunes spec fields. The operator then reports `InvalidSpec`.
+    /// Whether a fault has installed an older CRD, so that the API server prunes newer spec fields. If so, this oracle
+    /// skips its checks, because the operator is right to report `InvalidSpec`.
     was_pruned: bool,
 }
 
@@ -63,7 +65,7 @@ impl SpecOracle {
     }
 
     /// Returns a violation if the operator rejects a valid spec, or upgrades etcd while maintenance still awaits the
-    /// user's approval. `cluster` is the EtcdCluster as JSON.
+    /// user's approval. `cluster` is the EtcdCluster as JSON. A rejection does not count while `has_fault` is true.
     pub(crate) fn find_spec_violation(
         &mut self,
         observed: &Observation,

@@ -16,7 +16,8 @@ use crate::{
     scenario::{self, Expectation, Span},
 };
 
-/// Time the operator has to update the status and delete unneeded objects before it must be idle.
+/// When a scenario expects the operator to be idle, the operator first gets this long to update the status and delete
+/// unneeded objects.
 const CLEANUP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// The time that the operator gets to reconnect its watches after a fault, before it must be idle.
@@ -37,7 +38,8 @@ const STABILITY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After a fault, the operator's API requests are counted for at least this long to check that it is idle again.
 const MIN_IDLE_MEASUREMENT_TIME: Duration = Duration::from_secs(5);
 
-/// How long to wait for the first acknowledged write. Without one, the check that reads writes back fails.
+/// How long the check that reads back acknowledged writes waits for etcd to acknowledge a first write. If etcd
+/// acknowledges none, the check fails, because there is nothing to read back.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long `expect N members for DURATION` waits for a cluster that is still being created.
@@ -185,8 +187,10 @@ impl ScenarioRun<'_> {
         self.advance_time(deadline - at).await
     }
 
-    /// After a fault, allows time for a late leader election, then requires `member_count` healthy members. During the
-    /// wait, an unhealthy cluster is tolerated only if the fault explains its symptoms.
+    /// Waits for any late leader election after a fault, then requires `member_count` healthy members.
+    ///
+    /// An unhealthy cluster during the wait fails the step, unless it has shown a symptom that the fault explains: a
+    /// briefly outdated ready count, or members that disagree.
     async fn wait_for_fault_recovery(
         &mut self,
         expectation: &Expectation,

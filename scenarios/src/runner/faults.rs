@@ -285,8 +285,8 @@ impl ScenarioRun<'_> {
     }
 }
 
-/// Whether `fault` can be injected into the pod `victim`. If the fault may hit any member, the pod must also be one
-/// that it would affect. For most faults, that means a running pod.
+/// Whether `fault` can be injected into the pod `victim`. A fault with a random target also requires a pod on which it
+/// has an effect: a scheduled pod for node and data-loss faults, and a running pod for all others.
 fn can_inject_into(
     fault: &Fault,
     world: &dyn World,

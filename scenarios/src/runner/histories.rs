@@ -41,7 +41,8 @@ impl CompletedClientHistories {
     }
 }
 
-/// Decides whether clients may delete keys or use leases. Point-in-time restore checks mistake removed keys for loss.
+/// Decides whether the test clients may delete keys or attach leases to them. Both are restricted in runs that test
+/// point-in-time restores, because the checks would mistake a deleted or expired key for data loss.
 fn allowed_key_removals(request: &RunRequest) -> AllowedKeyRemovals {
     let scenario = &request.scenario;
     let has = |instruction: Instruction| {

@@ -185,7 +185,8 @@ struct ScenarioRun<'a> {
     faults: FaultSchedule,
     /// Faults so far that never triggered or whose effect was never checked.
     untested: Vec<UntestedFault>,
-    /// Faults with no expectation or wait after them yet. Nothing has checked their effect so far.
+    /// The injected faults whose effect has not been checked, because no expectation or wait has run since their
+    /// injection.
     unchecked_faults: Vec<String>,
     status_at_violation: Option<Vec<String>>,
     step_began: Duration,

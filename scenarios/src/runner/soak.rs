@@ -17,8 +17,8 @@ use crate::{
 
 const IDLE_OBSERVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Between soak steps, the simulated network runs in a faster mode that does not support faults. It must return to
-/// normal mode at least this long before the next step.
+/// How long before the next soak step the simulated network must leave its fast mode. The network uses that mode
+/// between steps, and cannot inject faults in it.
 const NETWORK_WAKE_UP_MARGIN: Duration = Duration::from_secs(10);
 
 /// The longest time that an idle soak run goes without checking and clearing the test clients' request log.

@@ -13,16 +13,17 @@ use chaos::Observation;
 pub(super) struct SplitBrainDetector {
     /// The UID of the EtcdCluster being watched. The detector resets itself when the UID changes.
     cluster_uid: Option<String>,
-    /// Each member's applied index when it last had peers. If the index later drops, the member has lost its data.
-    /// Keyed by pod UID in order to ignore quorum recovery, which lowers the index too but replaces the pod.
+    /// Each member's applied index when it last had peers, by pod UID. A lower index in the same pod means that the
+    /// member has lost its data. Quorum recovery also lowers the index, but is not mistaken for data loss because it
+    /// replaces the pod.
     applied_with_peers: BTreeMap<String, u64>,
     /// IDs of the members that are currently split off in an empty cluster of their own.
     split_members: BTreeSet<u64>,
 }
 
 impl SplitBrainDetector {
-    /// Removes the member lists of split-brain members from `observed`. Returns a timeline message for each newly
-    /// detected one.
+    /// Removes from `observed` the member list reported by any member that has bootstrapped an empty cluster of its own
+    /// (split brain). Returns a timeline message for each such member that is newly detected.
     pub(super) fn hide_split_brain_member_lists(
         &mut self,
         observed: &mut Observation,

@@ -6,7 +6,8 @@ use chaos::observation::Condition;
 
 use super::ScenarioRun;
 
-/// Timeout for listing Kubernetes events for a failure report. The API server may be down when a run fails.
+/// Timeout for listing Kubernetes events for a failure report. It is needed because the API server may be down when a
+/// run fails.
 const LIST_EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 const MAX_REPORTED_EVENTS: usize = 3;

@@ -10,8 +10,8 @@ use crate::{
 };
 
 impl ScenarioRun<'_> {
-    /// Checks `expectation`. If it passes, the faults injected so far count as tested. The exception is
-    /// `Expectation::NoViolation`, which can pass before a fault has taken effect.
+    /// Checks `expectation`. If it passes, marks the faults injected so far as tested. `Expectation::NoViolation` marks
+    /// no faults, because it can pass before a fault has taken effect.
     pub(super) async fn check_expectation(&mut self, expectation: &Expectation) -> StepResult {
         if let Err(mut stopped) = self.dispatch_expectation(expectation).await {
             if [Verdict::Safety, Verdict::Liveness].contains(&stopped.verdict) {

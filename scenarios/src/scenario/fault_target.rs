@@ -22,7 +22,8 @@ pub(super) struct FaultTargetValidator {
 }
 
 impl FaultTargetValidator {
-    /// Checks that the target of a fault instruction can exist. Also updates the maximum possible number of pods.
+    /// Checks that the pod targeted by a fault instruction can exist at this point of the scenario. To know that,
+    /// tracks the maximum possible number of pods, so call it for every instruction in order.
     pub(super) fn validate_instruction(&mut self, instruction: &Instruction) -> Result<(), String> {
         match instruction {
             Instruction::Do(Action::User(it)) if it.is_kind(&CREATE) || it.is_kind(&SCALE) => {

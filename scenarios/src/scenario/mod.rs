@@ -112,7 +112,7 @@ pub struct Step {
     pub instructions: Vec<Instruction>,
 }
 
-/// One line of a step.
+/// One line of a scenario step: an action to perform, or an expectation to check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction {
     Do(Action),
@@ -159,7 +159,8 @@ pub enum Expectation {
     MomentReadable,
     /// The status reports one more successful drill (a scheduled test restore of the latest backup).
     Drilled { within: Span },
-    /// If `admitted` is true, the EtcdUser can access its own keys and no others. If false, it can access no keys.
+    /// If `admitted` is true, the scenario's EtcdUser can access its own keys and no others. If false, that user can
+    /// access no keys.
     Tenant { admitted: bool, within: Span },
     /// The marker key that was written just before the latest backup still has the same value.
     BackupReadable,

@@ -64,7 +64,7 @@ pub struct ScenarioState {
     pub own: Vec<UserObject>,
     /// Whether the scenario's EtcdUser exists: `Some(false)` after it was deleted, and `None` before it is created.
     pub tenant: Option<bool>,
-    /// Whether a ResourceQuota blocks extra pods. The quota's pod limit equals the number of members.
+    /// Whether a ResourceQuota limits the number of pods to the number of members, so that no extra pod can be created.
     pub fits: bool,
     /// Whether the user has deleted all member PVCs. Each PVC then disappears, with its data, when its pod is deleted.
     pub claims_go: bool,
@@ -291,8 +291,9 @@ impl ScenarioState {
         }
     }
 
-    /// Checks that a scenario line may expect `count` members. `count` must be the desired size, and the cluster must
-    /// not be paused. Unless `count` is 0, the cluster must also have no external members.
+    /// Fails if a scenario line that expects `count` members is invalid at this point in the scenario. `count` must be
+    /// the desired size, and the cluster must not be paused. Unless `count` is 0, the cluster must also have no
+    /// external members.
     fn check_expected_size(&self, count: u32) -> Result<(), String> {
         let size = self.require_cluster()?;
         let why = format!(

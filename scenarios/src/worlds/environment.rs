@@ -37,7 +37,8 @@ pub(super) fn simulated_latency_range(environment: &Environment) -> Latency {
 }
 
 /// Fails if `environment` has a setting that `--world process` or `--world serve` cannot apply. For example, network
-/// latency can be set only with `--world sim`.
+/// latency can be set only with `--world sim`. Running two operators is supported only for this project's operator
+/// (`runs_our_operator`).
 #[cfg(target_os = "linux")]
 pub(super) fn reject_unsupported_settings(
     world_name: &str,

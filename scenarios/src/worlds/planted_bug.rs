@@ -9,8 +9,8 @@ use tokio::task::JoinSet;
 
 use crate::report::run::RunRequest;
 
-/// Spawns the task for a deliberately injected operator bug that takes extra actions, such as deleting a PVC. Returns
-/// an empty set if `request` injects no such bug.
+/// If `request` plants a deliberate operator bug that takes extra actions, such as deleting a PVC, spawns a task that
+/// takes those actions. Otherwise, returns an empty set.
 pub(super) fn spawn_planted_bug_tasks(
     world: &World,
     request: &RunRequest,

@@ -100,7 +100,8 @@ struct SimulatedWorld {
     seed: Seed,
     host: HostId,
     kube: kube::Client,
-    /// Counts the test's own API calls, so that they are not counted as the operator's. The counts are not used.
+    /// Receives the counts of the test's own calls, which keeps those calls out of the operator's counter. Nothing
+    /// reads these counts.
     counter: CallCounter,
     operator: Arc<dyn OperatorUnderTest>,
     adapter: Option<Arc<Adapter>>,

@@ -329,8 +329,8 @@ impl Process {
         self.net.bind(self.host, port).await
     }
 
-    /// Whether fault injection is currently suspended. Members can then skip heartbeats, because an open connection
-    /// proves that a peer is alive.
+    /// Whether the test has promised to inject no faults for now. Members can then skip heartbeats, because without
+    /// faults an open connection proves that a peer is alive.
     pub(super) fn is_network_fault_free(&self) -> bool {
         self.net.is_at_rest()
     }

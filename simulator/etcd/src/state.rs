@@ -46,7 +46,8 @@ pub(super) struct ReplicatedState {
     pub(super) members: Membership,
     /// The cluster version as `MAJOR.MINOR.0`, once the leader has decided it.
     pub(super) cluster_version: Option<String>,
-    /// Whether the cluster version has been lowered since the last Raft snapshot, even during a log replay.
+    /// Whether this member has applied or replayed a log entry that lowers the cluster version since its last Raft
+    /// snapshot.
     ///
     /// If so, the member takes a new snapshot. The older etcd release then starts from that snapshot, instead of
     /// replaying entries that it might misread (`ClusterVersionSet` in etcd's `apply.go`).

@@ -155,8 +155,8 @@ pub trait ContainerRuntime: Send {
 
     fn delete_volume(&mut self, volume: &str);
 
-    /// Whether containers execute a program. A stub runtime returns `false`. The kubelet then accepts pods with
-    /// unsupported probes and hooks, because there is no program for them to act on.
+    /// Whether containers execute a program. A stub runtime returns `false`, which makes the kubelet accept pods even
+    /// if the simulator does not support their probes or hooks. Those have no program to act on anyway.
     fn runs_programs(&self) -> bool {
         true
     }

@@ -13,7 +13,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Creates a clock that reads `epoch` now and then advances with tokio's clock. Call it inside that tokio runtime.
+    /// Creates a clock that starts at `epoch` and advances with tokio's clock. Call this function inside the tokio
+    /// runtime whose time the clock should follow.
     #[must_use]
     pub fn starting_at(epoch: Timestamp) -> Self {
         Self { epoch, start: Instant::now() }

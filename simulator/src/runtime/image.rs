@@ -19,7 +19,7 @@ use crate::{
     trace::Trace,
 };
 
-/// Starts the simulated program for a container image.
+/// Starts the simulated programs that stand in for container images.
 pub trait Images: Send {
     /// Starts the program in the requested image.
     ///

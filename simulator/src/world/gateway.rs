@@ -26,7 +26,8 @@ use super::{
 };
 use crate::{kubernetes::api::protobuf_to_json, net::Stream};
 
-/// Streaming etcd methods. They bypass fault injection, which would block until the whole response had arrived.
+/// The etcd gRPC methods that stream their responses. No faults are injected into these calls, because the fault
+/// injector waits for the complete response, which would stall the stream.
 const ETCD_STREAMING_METHODS: [&str; 3] = ["/LeaseKeepAlive", "/Snapshot", "/Observe"];
 
 /// The interval and timeout of this proxy's HTTP/2 keepalive pings to etcd members. 10 s is grpc-go's minimum.

@@ -86,8 +86,8 @@ impl<'a> UsedValuesAndLeases<'a> {
         uses
     }
 
-    /// Whether `request`, which got no response, could have changed the result of another request. Assumes that no
-    /// client read a value that `request` wrote; the caller handles that case.
+    /// Whether `request`, which got no response, could have changed the result of another request. Ignores the case in
+    /// which a client read the value that `request` wrote, because the caller checks for that.
     fn may_have_affected_a_response(&self, request: &Request) -> bool {
         match request {
             Request::Get => false,

@@ -35,10 +35,12 @@ pub(super) struct LogAwaitingBackup {
 }
 
 impl LogAwaitingBackup {
-    /// Returns `Some` if the resumed change log has a gap, and so needs a new full backup to be restorable.
+    /// Returns `Some` if the resumed change log has a gap. Writes after a gap cannot be restored until the next full
+    /// backup.
     ///
     /// # Errors
-    /// Fails if that backup has not been requested yet. The archiver's exit code then requests it from the operator.
+    /// Fails if there is a gap and no full backup has been requested yet. The archiver then exits with a code that asks
+    /// the operator to take one.
     pub(super) async fn from_resume_source(
         source: ResumeSource,
         writer: &mut LogWriter,

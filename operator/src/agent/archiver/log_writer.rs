@@ -36,7 +36,8 @@ pub(super) struct LogWriter {
     file: LogFileBuilder,
     /// When the current log file was started.
     started: Instant,
-    /// The writer has received every write that etcd acknowledged before this time. Some may not be uploaded yet.
+    /// A time before which every write that etcd acknowledged has reached this log writer. Some of those writes may not
+    /// be uploaded yet.
     until: Timestamp,
     /// The time up to which every write that etcd acknowledged has been uploaded to the backup store.
     stored: Timestamp,
@@ -50,8 +51,8 @@ pub(super) struct LogWriter {
     bytes: u64,
     /// The TTLs already recorded in the current file, by lease ID.
     leases: BTreeMap<i64, i64>,
-    /// The etcd version that took the newest full backup, as of the writer's start. Used to detect a downgrade that
-    /// makes the backup unreadable.
+    /// The etcd version of the full backup that was the newest when this writer started. The archiver uses it to detect
+    /// that etcd has been downgraded to a version that cannot read that backup.
     base: Option<String>,
 }
 

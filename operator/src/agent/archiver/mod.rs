@@ -35,7 +35,8 @@ use error::{ConnectionOrFatalError, WATCH_DELIVERY_TIMEOUT};
 use health::ArchiverHealth;
 use log_writer::LogWriter;
 
-/// The archiver exits after failing for this long, so that its termination message reports the cause.
+/// How long the log archiver retries after continuous failures before it exits. Exiting reports the cause to the
+/// operator, through the container's termination message.
 const PERSISTENT_FAILURE_TIMEOUT: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// How often an empty log file is uploaded while the cluster is idle, to record that no writes happened.
@@ -44,9 +45,9 @@ const IDLE_UPLOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// fail until the deletion has freed some space.
 const INITIAL_PRUNE_TIMEOUT: Duration = Duration::from_secs(5);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3600);
-/// The archiver resumes a change log only if it is at most this many revisions behind the cluster. To let the archiver
-/// catch up, a member loads all missed revisions into memory, and blocks writes meanwhile. For example, 45,000
-/// revisions of 1 KB took 400 MB.
+/// The archiver resumes a change log only if the log is at most this many revisions behind the cluster. The limit
+/// exists because the etcd member that sends the missed revisions loads them all into memory, and blocks writes
+/// meanwhile. For example, 45,000 revisions of 1 KB took 400 MB.
 const MAX_CATCH_UP_REVISIONS: i64 = 20_000;
 
 /// The number of consecutive failed connections after which the archiver assumes that the whole cluster is down.

@@ -24,8 +24,8 @@ pub(super) struct ResumePosition {
     pub(super) until: Timestamp,
     /// The writes of revision `last`, or empty if unknown. Used to check that the cluster still matches the log.
     pub(super) writes: RevisionWrites,
-    /// A hash of the last archived revision's writes, used to check that the cluster still matches an encrypted log.
-    /// Replaces `writes`, because the archiver cannot decrypt a log file but can read this hash from the file's name.
+    /// A hash of the writes of revision `last`, set instead of `writes` if the log is encrypted. The archiver cannot
+    /// decrypt a log file, so it reads this hash from the file's name to check that the cluster still matches the log.
     pub(super) fingerprint: Option<RevisionFingerprint>,
     /// The etcd version that took the newest full backup. Used to detect a downgrade that makes the backup unreadable.
     pub(super) made_by: Option<String>,
@@ -39,8 +39,8 @@ pub(super) enum ResumeSource {
     Backup,
     /// The archiver appends to an existing change log, which follows on from a full backup without a gap.
     Log,
-    /// The archiver appends to a change log that lacks some revisions, the last of which is `from`. New writes become
-    /// restorable only once there is a full backup at `from` or later.
+    /// The archiver appends to a change log that has a gap. `from` is the last missing revision. New writes become
+    /// restorable only once there is a full backup at revision `from` or later.
     Detached {
         from: i64,
         /// Whether the archiver has already asked the operator for a full backup. The archiver records each request by
@@ -50,7 +50,8 @@ pub(super) enum ResumeSource {
 }
 
 impl ResumePosition {
-    /// Creates a position that resumes after revision `last`. The writes, fingerprint and etcd version are left unset.
+    /// Creates a position that resumes after revision `last`. The store has every acknowledged write up to the time
+    /// `until`. Leaves `writes`, `fingerprint` and `made_by` empty.
     pub(super) fn new(last: i64, until: Timestamp, origin: ResumeSource) -> Self {
         Self { last, until, writes: Vec::new(), fingerprint: None, made_by: None, origin }
     }
@@ -59,8 +60,9 @@ impl ResumePosition {
 /// Finds the revision after which the archiver resumes. Returns `None` if the store has neither a full backup nor a
 /// change log for `history`.
 ///
-/// Prefers the end of the log. Skips ahead to a newer full backup only if `can_continue` rejects the log's last
-/// revision. Skipping leaves a gap in the log, so later revisions become unrestorable once that backup is pruned.
+/// Normally this is the log's last revision. If `can_continue` rejects that revision, or its log file is unreadable,
+/// the archiver resumes from a newer full backup instead, if there is one. That is a last resort, because it leaves a
+/// gap in the log: revisions after the gap can be restored only until that backup is pruned.
 pub(super) async fn find_resume_position(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,

@@ -27,9 +27,10 @@ use crate::{
 /// Pruning stops after this many failed deletions, because the store probably denies them all.
 const MAX_FAILED_DELETES: usize = 3;
 
-/// Deletes the change log files that point-in-time recovery within the last `job.log_hours` hours does not need.
+/// Deletes the change log files that are not needed to restore to any time in the last `job.log_hours` hours.
 ///
-/// Each restore or quorum recovery starts a new log. An old log is deleted entirely `job.log_hours` after it ended.
+/// Each restore or quorum recovery starts a new log. The old log is deleted entirely `job.log_hours` hours after its
+/// end.
 pub(super) async fn prune_change_log(
     store: &Arc<dyn ObjectStore>,
     job: &ArchiveChangeLogJob,

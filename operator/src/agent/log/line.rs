@@ -69,7 +69,7 @@ fn is_zero(number: &i64) -> bool {
 }
 
 impl LogEntry {
-    /// Appends the line to `text` as JSON, followed by a newline.
+    /// Appends this entry to `text` as one line of JSON, followed by a newline.
     pub(super) fn write_json(&self, text: &mut Vec<u8>) {
         let line = match self {
             Self::Write(WriteEvent { is_deletion, kv }) => JsonLine {

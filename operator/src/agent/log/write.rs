@@ -22,7 +22,8 @@ pub(in super::super) struct LogFileBuilder {
     last: i64,
     /// The time in the most recent timestamp line of the file.
     dated: Timestamp,
-    /// When the newest revision was received from etcd. Reset to `None` when the next timestamp line is written.
+    /// When the newest revision was received from etcd. `None` if a timestamp line has been written to the file since
+    /// then.
     received: Option<Timestamp>,
 }
 

@@ -28,7 +28,8 @@ pub(in super::super) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// The size of one read of a zip archive from the store.
 const ZIP_READ_BUFFER_BYTES: usize = 8 << 20;
 
-/// Streams the unpacked snapshot in `file`. `header` is the file's first bytes. `limit` caps the decompressed size.
+/// Streams the snapshot in `file`, decrypting and decompressing it as needed. `header` holds the file's first bytes,
+/// which identify a zip archive. The stream fails if decompression yields more than `limit` bytes.
 pub(in super::super) async fn unpack_snapshot_file(
     store: &Arc<dyn ObjectStore>,
     file: &ObjectMeta,
@@ -83,10 +84,11 @@ async fn unzip(
     }))
 }
 
-/// Rejects an archive with an oversized directory. Only async_zip's newer reader has such limits.
+/// Rejects a zip archive whose central directory is too large. Uses async_zip's newer reader, because the older one has
+/// no size limits.
 ///
-/// That reader cannot unpack every archive. It fails to parse a Zip64 field with only one size, which Info-ZIP writes
-/// if a file of 4 GiB or more compresses to less than 4 GiB.
+/// The caller still unpacks with the older reader, because the newer one cannot parse a Zip64 field with only one size.
+/// Info-ZIP writes such a field if a file of 4 GiB or more compresses to less than 4 GiB.
 async fn check_zip_directory_size(open: impl Fn() -> Compat<BufReader>) -> Result<(), ZipError> {
     let limits = || ZipOptions {
         max_uncompressed_size_per_file: u64::MAX,

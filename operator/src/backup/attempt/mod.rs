@@ -25,8 +25,8 @@ use crate::{
 
 /// Failed attempts are retried until the EtcdBackup is this old.
 const BACKUP_RETRY_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
-/// A backup pod gets at least this long to start, even if the backup was queued for longer than `BACKUP_RETRY_TIMEOUT`.
-/// Pulling an image or attaching a volume can take several minutes.
+/// The minimum time that a backup pod gets to start, because pulling an image or attaching a volume can take minutes.
+/// It applies even if the EtcdBackup has already used up `BACKUP_RETRY_TIMEOUT` while it was queued.
 const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 /// Initial delay between attempts. It doubles up to `MAX_RETRY_DELAY`.
 const INITIAL_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
@@ -165,10 +165,10 @@ fn status_with_cluster_id(seen: &ObservedBackup<'_>) -> EtcdBackupStatus {
     EtcdBackupStatus { cluster_id, ..status }
 }
 
-/// Returns the next step for a backup whose pod cannot be created yet: wait or fail.
+/// Decides whether a backup whose pod cannot be created yet keeps waiting or fails.
 ///
-/// An on-demand backup that is only waiting for its turn never times out. A scheduled backup fails after
-/// `BACKUP_RETRY_TIMEOUT`, and so does any backup whose pod was rejected.
+/// It fails after `BACKUP_RETRY_TIMEOUT` if it is a scheduled backup, or if the creation of its pod was rejected. An
+/// on-demand backup that is only queued behind other backups waits indefinitely.
 #[must_use]
 pub fn blocked_backup_step(
     seen: &ObservedBackup<'_>,

@@ -66,8 +66,9 @@ fn resolve_store<'a>(
     }
 }
 
-/// For a pre-restore backup, returns the cluster's store if the restore will read from it. The operator copied
-/// `recorded` into the EtcdBackup when the restore was requested, and the user may have corrected the spec since.
+/// For a backup taken just before a restore, returns the store in the cluster's current spec if the restore will read
+/// from that store. It then overrides `recorded`, the store that the operator copied into the EtcdBackup, because the
+/// user may have corrected the spec since requesting the restore.
 fn current_restore_store<'a>(
     seen: &ObservedBackup<'_>,
     cluster: &'a EtcdCluster,

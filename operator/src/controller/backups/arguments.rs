@@ -36,8 +36,8 @@ pub(super) fn optional_backup_args(
     .concat()
 }
 
-/// Returns the `--keep` argument, which makes the backup pod delete expired backups. Only scheduled backups get it. It
-/// is omitted if spec errors leave the retention policy uncertain.
+/// Returns the `--keep` argument, which makes the backup pod delete expired backups. Returns no argument if `backup` is
+/// not a scheduled backup, or if errors in the cluster's spec make the retention policy uncertain.
 fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> Vec<String> {
     let options = effective_spec.cluster.spec.backup.as_ref();
     let prunes =
@@ -51,8 +51,10 @@ fn retention_args(backup: &EtcdBackup, effective_spec: &SpecForBackups<'_>) -> V
     rule.into_iter().flatten().collect()
 }
 
-/// Whether the cluster has an in-place restore request that is neither completed nor rejected. A request that an
-/// older CRD cannot record never expires, so it counts only until a condition reports it.
+/// Whether the cluster has an in-place restore request that is neither completed nor rejected.
+///
+/// With an older CRD that lacks `status.restore`, a request never expires. To keep it from staying open forever, this
+/// function returns `false` once a status condition reports the request as pending or rejected.
 fn is_restore_requested(cluster: &EtcdCluster) -> bool {
     let request = cluster.annotations().get(RESTORE_ANNOTATION);
     let Some((request, status)) = request.zip(cluster.status.as_ref()) else { return false };
@@ -66,8 +68,8 @@ fn is_restore_requested(cluster: &EtcdCluster) -> bool {
 
 /// Returns the backup pod's `--cluster-since` argument: the cluster's creation time.
 ///
-/// The pod needs this time if the store already has a backup of the requested name from another cluster. The pod may
-/// reuse that backup only if the backup is older than this cluster.
+/// A recreated cluster may reuse its predecessor's backup of the requested name. The pod reuses a backup only if it
+/// predates this time, because a later one may belong to an unrelated cluster that has the same name.
 fn cluster_creation_time_args(cluster: &EtcdCluster) -> Vec<String> {
     let created = cluster.creation_timestamp().map(|it| it.0.to_string());
     let args = created.map(|created| vec!["--cluster-since".to_owned(), created]);

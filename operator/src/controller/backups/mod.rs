@@ -186,7 +186,9 @@ async fn reconcile(
 }
 
 impl BackupContext {
-    /// Starts the attempt that `step` plans, if any, and returns the step to record. Returns `None` if a cache is stale.
+    /// Creates the backup pod if `step` plans a new backup attempt. Returns the step to record in the EtcdBackup's
+    /// status, which says why if the attempt is blocked. Returns `None`, and creates no pod, if the cached EtcdBackup,
+    /// EtcdCluster or previous backup pod is out of date.
     async fn start_planned_attempt(
         &self,
         mut step: backup::BackupStep,
@@ -279,7 +281,8 @@ impl BackupContext {
         }))
     }
 
-    /// Returns the current etcd cluster ID. Uses the cached `cluster`, unless that may be outdated.
+    /// Returns the current etcd cluster ID, normally from the cached `cluster`. If `backup` is unfinished and does not
+    /// record that same ID, reads the EtcdCluster from the API server instead, because the cache may be stale.
     async fn current_etcd_cluster_id(
         &self,
         backup: &EtcdBackup,

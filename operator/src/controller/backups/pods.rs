@@ -34,8 +34,9 @@ use crate::{
 const STORE_ANNOTATION: &str = "etcd.etcd.io/backup-store";
 
 impl BackupContext {
-    /// Whether the API server has the backup pod for attempt number `attempt`. The cache may not show a new pod yet.
-    /// Without this check, the operator would consider that pod lost and start one attempt after another.
+    /// Asks the API server whether the backup pod for attempt number `attempt` exists and is not terminating. This
+    /// bypasses the cache, which may not show a new pod yet. Otherwise the operator would consider that pod lost, and
+    /// start one attempt after another.
     pub(super) async fn pod_exists_in_api(
         &self,
         backup: &EtcdBackup,
@@ -74,10 +75,10 @@ impl BackupContext {
         Some(view)
     }
 
-    /// Returns the pods that can be deleted, apart from that of the last recorded attempt.
-    ///
-    /// The next attempt may have succeeded before the operator could record it. Its pod stays, because only that pod's
-    /// result names the backups that it pruned.
+    /// Returns the pods of `backup` that can be deleted. Two pods are kept:
+    /// - The pod of the last attempt that `status` records.
+    /// - The pod of the attempt after that, if it succeeded before the operator could record the attempt. Only that
+    ///   pod's result names the backups that it pruned.
     pub(super) fn obsolete_attempt_pods(
         &self,
         backup: &EtcdBackup,
@@ -99,10 +100,10 @@ impl BackupContext {
             .collect()
     }
 
-    /// Creates the pod for `attempt` unless it exists, and returns the store that the pod writes to.
+    /// Creates the backup pod for `attempt` unless it exists, and returns the backup store that the pod writes to.
     ///
-    /// The pod exists if the operator created it earlier but failed to record the attempt. The user may have changed
-    /// the store since then.
+    /// The pod already exists if the operator created it but then failed to record the attempt. In that case the store
+    /// is read from the pod, because the user may have configured a different store since.
     pub(super) async fn ensure_backup_pod(
         &self,
         backup: &EtcdBackup,

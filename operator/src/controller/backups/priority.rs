@@ -13,7 +13,8 @@ use tokio::time::Instant;
 /// backup retries every 2 s, so it keeps its priority until it starts.
 const ON_DEMAND_BACKUP_PRIORITY_TTL: Duration = Duration::from_secs(10);
 
-/// The on-demand backup that is waiting to start in each cluster, with the time of its last try.
+/// For each cluster, the on-demand backup that is waiting to start, and when it last tried to start. Used to give that
+/// backup priority over scheduled backups.
 #[derive(Default)]
 pub(in crate::controller) struct WaitingOnDemandBackups(
     Mutex<BTreeMap<[String; 2], (String, Instant)>>,

@@ -31,10 +31,11 @@ const MAX_SECRETS_FOR_FAST_RETRY: usize = 10;
 pub(super) enum CertStability {
     /// A rotation is in progress, or there is a problem.
     Unsettled,
-    /// The certificates are up to date, but must be polled. Either a rotation step is due soon, or they depend on a
-    /// Secret that the operator does not watch.
+    /// The certificates are up to date, but the operator must keep polling them, because a rotation step is due soon or
+    /// they depend on a Secret that it does not watch.
     Settled,
-    /// The certificates need no check for [`WATCHED_CERTS_RECHECK_INTERVAL`], unless one of their Secrets changes.
+    /// The certificates are up to date and need no polling. They are checked again when one of their Secrets changes,
+    /// or after [`WATCHED_CERTS_RECHECK_INTERVAL`].
     Lasting,
 }
 
@@ -44,7 +45,9 @@ impl CertStability {
     }
 }
 
-/// Returns how long to cache the certificates, if that is longer than the default.
+/// Returns how long to cache the result of a certificate reconcile, or `None` to use the default. The time is longer if
+/// the certificates need no polling and all their Secrets exist. It is also longer if a retry would have to read many
+/// Secrets.
 pub(super) fn extended_cache_ttl(
     desired: &Desired,
     stability: CertStability,
@@ -62,8 +65,8 @@ pub(super) fn extended_cache_ttl(
     }
 }
 
-/// Whether the CA bundle ConfigMap is missing before a pod template names it, as during the bootstrap. From then on,
-/// [`hash_certificate_inputs`] detects a deletion.
+/// Whether the CA bundle ConfigMap is missing and no pod template refers to a bundle yet, as during the bootstrap. Once
+/// a pod template refers to the ConfigMap, [`hash_certificate_inputs`] detects its deletion instead.
 pub(super) fn is_initial_ca_bundle_missing(
     context: &ReconcileContext,
     desired: &Desired,

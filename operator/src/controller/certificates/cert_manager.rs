@@ -116,7 +116,8 @@ impl CertificateReconciler<'_> {
         })
     }
 
-    /// Creates or updates the `Certificate`. Returns the existing object if it needed no write, and `None` otherwise.
+    /// Creates or updates the cert-manager `Certificate`. Returns the object if it was already up to date, or `None` if
+    /// this call created or updated it.
     async fn ensure_certificate_resource(
         &self,
         issuer: &IssuerReference,

@@ -34,7 +34,8 @@ pub(super) struct JoinSettings<'a> {
     pub(super) is_bootstrapped: bool,
     is_guest: bool,
     has_external_members: bool,
-    /// Whether the external members are only assumed. That is so after PVCs are adopted, until there is quorum.
+    /// Whether the operator assumes that there are external members (ones that it does not run), but has not seen any.
+    /// This is the case after the cluster adopts existing PVCs, until it has quorum and the member list can be read.
     is_membership_unknown: bool,
     has_peer_tls: bool,
     /// The value of `spec.tls.trustJoinedCAForClients`.
@@ -70,14 +71,16 @@ impl<'a> JoinSettings<'a> {
         needs_them && credentials.cas.peers.is_empty()
     }
 
-    /// Whether a corrected join Secret replaces the `stored` CAs at once, without a rotation. It does before the join
-    /// begins, and while adopted members may lack quorum because they have no external peer CA.
+    /// Whether changed CAs in the join Secret replace the `stored` CAs at once, without a CA rotation. True in two
+    /// cases:
+    /// - The cluster has not begun to join the external cluster.
+    /// - Members on adopted PVCs have no quorum yet, possibly because `stored` lacks the external members' peer CA.
     pub(super) fn accepts_other_cas(&self, stored: &JoinCredentials) -> bool {
         !self.is_bootstrapped || self.is_membership_unknown && self.lacks_peer_cas(stored)
     }
 
-    /// Whether members outside this operator's control must trust the operator's peer CA for peer TLS to work. The user
-    /// has to configure that CA on those members by hand.
+    /// Whether the user must manually add the operator's peer CA to the CAs that the external members trust, for peer
+    /// TLS to work. External members are those that this operator does not manage.
     fn external_members_need_our_peer_ca(&self, joined: Option<&JoinedClusterCas>) -> bool {
         self.is_bootstrapped
             && self.has_external_members
@@ -86,7 +89,8 @@ impl<'a> JoinSettings<'a> {
             && joined.is_none_or(|it| it.peer_signer.is_none())
     }
 
-    /// Whether the rotation would switch the peer certificates to a CA that the external members may not trust.
+    /// Whether a CA rotation must wait, because it would switch the peer certificates to a CA that the external members
+    /// may not trust.
     fn must_postpone_ca_rotation(
         &self,
         active: &ActiveCertificates,
@@ -112,7 +116,8 @@ impl<'a> JoinSettings<'a> {
     }
 
     /// Blocks automatic member restarts after the cluster's CAs were lost and recreated, and tells the user what to do.
-    /// Applies only if external members rely on the old peer CA, because they would reject a restarted member.
+    /// Applies only if external members (not run by this operator) rely on the old peer CA: they may reject a restarted
+    /// member, whose certificate comes from the new CA.
     pub(super) fn block_restarts_after_ca_loss(
         &self,
         certificates: &mut Certificates,

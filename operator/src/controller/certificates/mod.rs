@@ -332,8 +332,8 @@ impl CertificateReconciler<'_> {
 
     /// Keeps the certificates `in_use` unchanged while TLS is being disabled.
     ///
-    /// Returns `Unsettled` if a running member does not trust them. That happens when the TLS Secret was recreated
-    /// after the member started.
+    /// Returns `Unsettled` if a running member does not trust those certificates. That happens when the TLS Secret was
+    /// recreated after the member started.
     async fn keep_certs_while_disabling_tls(
         &self,
         in_use: &ActiveCertificates,

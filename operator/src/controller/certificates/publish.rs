@@ -88,8 +88,9 @@ impl CertificateReconciler<'_> {
         Ok(Some(ConfigMap { data: Some(data), ..ConfigMap::default() }))
     }
 
-    /// Copies the previous CA bundles that a pod or the pod template mounts into the `rendered` TLS Secret. They must
-    /// remain recoverable, because the rollout of `next` may wait for a maintenance window.
+    /// Keeps older CA bundles in the `rendered` TLS Secret while a pod or the pod template still mounts them, by
+    /// copying them from the `live` Secret. Members may need these bundles for a long time, because the rollout of the
+    /// new certificates (`next`) may wait for a maintenance window.
     pub(super) fn retain_mounted_trust_bundles(
         &self,
         rendered: &mut Value,

@@ -186,7 +186,8 @@ impl FairQueue {
         Some(((namespace, name), ticket, priority))
     }
 
-    /// Ends a running reconcile. `requeue` says when, and with which priority, the following one is due.
+    /// Marks the running reconcile of cluster `key` as finished. `requeue` is the delay and priority of the cluster's
+    /// next reconcile, or `None` to schedule none.
     pub(super) fn finish(
         &mut self,
         key: &ClusterKey,
@@ -219,10 +220,11 @@ impl FairQueue {
         self.clusters.len()
     }
 
-    /// Returns the number of clusters used to scale the polling interval of idle clusters in `namespace`.
+    /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. A higher
+    /// count gives a longer interval.
     ///
-    /// More clusters mean a longer interval. So that large namespaces do not slow down a small one, this counts as if
-    /// every namespace were the size of `namespace`. The result never exceeds the real total.
+    /// The count is the number of clusters in `namespace` times the number of namespaces, capped at the total number of
+    /// clusters. Using the total alone would let large namespaces slow down polling in a small one.
     pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
         let own = self.counts.get(namespace).copied().unwrap_or_default();
         self.clusters.len().min(own * self.counts.len())

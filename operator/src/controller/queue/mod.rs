@@ -29,8 +29,8 @@ pub(super) enum Requeue {
     OnChange,
 }
 
-/// A requeue gets urgent priority only if its delay is shorter than this, and the last reconcile also took less time
-/// than this. Clusters that hang or are only waiting thus get background priority.
+/// A requeue is urgent only if both its delay and the duration of the last reconcile are below this threshold. A
+/// cluster whose reconciles hang, or that is only waiting, therefore gets background priority.
 const URGENT_REQUEUE_THRESHOLD: Duration = Duration::from_secs(1);
 
 impl Requeue {
@@ -59,8 +59,8 @@ impl WorkQueue {
         self.lock().cluster_count()
     }
 
-    /// Returns the number of clusters used to scale the polling interval in `namespace`: the more clusters, the less
-    /// often an idle one is polled. See [`FairQueue::cluster_count_for_poll_interval`].
+    /// Returns the cluster count from which the polling interval of idle clusters in `namespace` is computed. A higher
+    /// count gives a longer interval. See [`FairQueue::cluster_count_for_poll_interval`].
     pub(super) fn cluster_count_for_poll_interval(&self, namespace: &str) -> usize {
         self.lock().cluster_count_for_poll_interval(namespace)
     }

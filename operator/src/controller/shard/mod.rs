@@ -68,13 +68,14 @@ pub(super) enum ShardOwnershipDecision {
     Unmanaged,
     Release,
     Claim,
-    /// The cluster is selected, but still belongs to the shard with this Lease (`NAMESPACE/NAME`).
+    /// The cluster matches this shard's selectors, but another shard still owns it. Holds that shard's Lease as
+    /// `NAMESPACE/NAME`.
     AwaitRelease(String),
 }
 
 pub(super) struct Shard {
-    /// The names of two Leases: this shard's own, and the one that an unsharded operator uses. A cluster without
-    /// `status.shardLease` belongs to the unsharded operator. `None` if leader election is off.
+    /// The names of two leader election Leases: (this shard's, an unsharded operator's). `None` if leader election is
+    /// off. The second is needed because a cluster without `status.shardLease` belongs to the unsharded operator.
     leases: Option<(String, String)>,
     selectors: Option<ShardSelectors>,
     clusters: Store<EtcdCluster>,
@@ -88,7 +89,8 @@ pub(super) struct Shard {
 struct ShardState {
     /// The number of [`ClusterOwnershipGuard`]s that are currently held for each cluster.
     permits: BTreeMap<ClusterKey, usize>,
-    /// The clusters that this shard is handing over to other shards, with each one's `resourceVersion` at the start.
+    /// The clusters that this shard is handing over to other shards. The value is the EtcdCluster's `resourceVersion`
+    /// when the handover began, which shows whether the cached object predates the handover.
     releasing: BTreeMap<ClusterKey, Option<String>>,
     pruned_at: Option<Instant>,
 }
@@ -180,7 +182,8 @@ impl Shard {
         self.clusters.get(&ObjectRef::new(name).within(namespace))
     }
 
-    /// Forgets that this shard was releasing the cluster. Call it once the cache shows the new `status.shardLease`.
+    /// Clears the record that this shard is handing the cluster over to another shard. Call this once the cached
+    /// EtcdCluster shows the new `status.shardLease`, or no longer exists.
     pub(super) fn clear_pending_release(&self, key: &ClusterKey) {
         self.lock().releasing.remove(key);
     }
@@ -237,7 +240,8 @@ enum ShardLeaseWriteOutcome {
     Pruned,
 }
 
-/// Sets `status.shardLease`. Does nothing if `cluster` is outdated; the caller retries after a cache update.
+/// Sets `status.shardLease` to `lease`. Writes nothing if the EtcdCluster has changed since `cluster` was read. The
+/// caller then retries once its cache has the new version.
 async fn write_shard_lease(
     kube: &Client,
     cluster: &EtcdCluster,

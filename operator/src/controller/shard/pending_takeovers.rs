@@ -9,7 +9,8 @@ use tokio::sync::Notify;
 
 use crate::cluster::identity::ClusterKey;
 
-/// The clusters that match this shard's selectors but still belong to other shards, keyed by the owner's Lease.
+/// The clusters that match this shard's selectors but still belong to other shards. They are grouped by the Lease of
+/// the shard that currently owns them.
 #[derive(Default)]
 pub(super) struct PendingTakeovers {
     clusters: Mutex<BTreeMap<String, BTreeSet<ClusterKey>>>,

@@ -114,8 +114,8 @@ async fn wait_until_released(shard: &Shard, lease: &str) {
     }
 }
 
-/// Assigns to this shard the clusters that it is taking over from another shard, whose Lease is `lease`. If that fails
-/// for a cluster, the cluster's next reconcile queues the takeover again.
+/// Assigns to this shard the clusters that are waiting to be taken over from another shard. `lease` names that other
+/// shard's Lease. If a cluster cannot be assigned, its next reconcile queues the takeover again.
 async fn claim_clusters(shard: &Shard, lease: &str, kube: &Client) {
     let clusters = shard.clusters_awaiting_takeover_from(lease);
     shard.takeovers.lock().remove(lease);

@@ -17,8 +17,8 @@ use crate::{
 };
 
 impl ReconcileRound<'_> {
-    /// Whether the spec requires client certificates, and every member already runs with settings that do. Those may be
-    /// earlier settings, while an unrelated edit is postponed.
+    /// Whether the spec requires client certificates, and every member's pod already enforces them. The pods need not
+    /// match the latest spec: while an unrelated spec edit is postponed, matching the StatefulSet is enough.
     pub(super) fn all_members_require_client_certs(&self, observed: &Observed) -> bool {
         let desired = self.desired;
         let all_run = |template: Option<&String>| {
@@ -35,7 +35,8 @@ impl ReconcileRound<'_> {
             && (all_run(Some(&desired.template_hash)) || all_run_applied())
     }
 
-    /// Disables the authentication that earlier EtcdUsers left enabled. Returns whether members may restart now.
+    /// Disables etcd authentication if the operator enabled it for EtcdUsers, before members restart without requiring
+    /// client certificates. Returns whether the members may restart now: `false` means that disabling failed.
     pub(super) async fn disable_auth_before_restarts(
         &self,
         observed: &Observed,
@@ -57,7 +58,8 @@ impl ReconcileRound<'_> {
         Ok(true)
     }
 
-    /// Disables authentication through `pod` if the operator enabled it. The inner error says why a retry is needed.
+    /// Connects to the member in `pod` and disables etcd authentication, but only if the operator was the one that
+    /// enabled it. `Ok(Err(reason))` means that the caller must retry later.
     async fn disable_own_auth(
         &self,
         pod: &PodView,

@@ -400,7 +400,8 @@ fn user_status(
     status
 }
 
-/// Marks the EtcdUsers of a nonexistent EtcdCluster as not ready. No cluster reconcile would write their status.
+/// Marks EtcdUsers as not ready if the EtcdCluster that they name does not exist. Otherwise they would get no status,
+/// because it is normally written when their cluster is reconciled.
 pub(super) async fn report_orphaned_users(
     context: &ReconcileContext,
     (namespace, cluster): &ClusterKey,

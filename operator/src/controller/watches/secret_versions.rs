@@ -30,7 +30,8 @@ pub(in crate::controller) struct SecretVersions(Arc<Mutex<SecretVersionsState>>)
 #[derive(Default)]
 struct SecretVersionsState {
     current: SecretVersionHashesByCluster,
-    /// The versions received so far while the watch is listing the Secrets.
+    /// The Secret versions received so far while the watch lists or relists the Secrets. They replace `current` once
+    /// the list is complete.
     listed: SecretVersionHashesByCluster,
     /// Whether the recorded versions may be outdated, because the API server has denied the watch request.
     is_outdated: bool,

@@ -25,11 +25,12 @@ use crate::{error::error_chain_to_string, metrics::Metrics};
 
 pub(super) type WatchEvents<K> = BoxStream<'static, Event<K>>;
 
-/// Extra delay before an optional watch is retried after the API server has denied it. kube resets its backoff at the start
-/// of every list, so a denied list would otherwise be repeated each second.
+/// Extra delay before the operator retries an optional watch that the API server has denied. Without it, the watch's
+/// initial list request would be repeated every second, because the `kube` crate resets its backoff at each list.
 const DENIED_WATCH_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Whether the operator can work without a cache.
+/// How much the operator depends on a watch cache. Determines whether the operator can be ready before that cache has
+/// synced.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CacheRequirement {
     Required,

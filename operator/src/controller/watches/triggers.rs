@@ -34,8 +34,8 @@ impl ReconcileTriggers {
         Self { priority: Priority::Edit, ..Self::new(queue) }
     }
 
-    /// Requests a reconcile of each cluster that `event` affects, and returns these clusters. `affected` maps an object
-    /// to its clusters. The cache must already have applied `event`.
+    /// Requests a reconcile of each cluster that the watch `event` affects, and returns these clusters. `affected` maps
+    /// the event's object to its clusters. Call this only after the cache has been updated with `event`.
     pub(super) fn request_reconciles_for_event<K, I: IntoIterator<Item = ClusterKey>>(
         &mut self,
         event: &Event<K>,
@@ -76,8 +76,9 @@ pub(super) fn needs_reconcile(before: &EtcdCluster, after: &EtcdCluster) -> bool
         || before.shard_lease() != after.shard_lease()
 }
 
-/// Whether a change of an EtcdBackup needs a reconcile. A change of only `status.message` or `status.reason` does not,
-/// because two operators can disagree on why a backup waits. A waiting backup is requeued on a timer.
+/// Whether a change of an EtcdBackup needs a reconcile. Ignores `status.message` and `status.reason`, because two
+/// operators that disagree on why a backup waits would otherwise trigger each other forever. A waiting backup is still
+/// reconciled, on a timer.
 pub(super) fn backup_needs_reconcile(before: &EtcdBackup, after: &EtcdBackup) -> bool {
     let without_wait_reason = |backup: &EtcdBackup| {
         let mut backup = backup.clone();

@@ -31,8 +31,9 @@ const NO_BACKUP_FOR_DRILL_MESSAGE: &str = "a drill needs a completed EtcdBackup 
     cluster has none for that backup or any other. Create a new backup";
 
 impl Executor<'_> {
-    /// Starts a drill (restore test) of `backup`, and returns the new value of `status.backup.drill`. The caller passes
-    /// the value for a successful start as `started`.
+    /// Starts a drill (restore test) of `backup`, and returns the new value of `status.backup.drill`: `started` on
+    /// success, a failed status if the drill cannot run, or the current status if the drill must wait for a scheduled
+    /// backup.
     pub(in crate::execute) async fn start_drill(
         &self,
         backup: &str,

@@ -31,7 +31,7 @@ pub(crate) enum TaskResult {
     Drill(DrillStatus),
     /// The result of comparing a drill (restore test) cluster's data with its backup. `None` after a transient error.
     Compared(Option<DrillStatus>),
-    /// The time and message of a failure to create a backup or the log archiver.
+    /// Creating an EtcdBackup or the log archiver's pod failed. Holds the time and the error message.
     Failed(Timestamp, String),
     /// The API server rejected a request. Holds a description of the request and the server's message. Unlike `Failed`,
     /// this appears in the status even if the cluster has no backups configured.

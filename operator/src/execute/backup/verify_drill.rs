@@ -122,9 +122,10 @@ impl Executor<'_> {
     }
 }
 
-/// Compacts the member's history up to the backup's `compact_revision`, then hashes the keys at `revision`. The hash
-/// covers all uncompacted history, so it matches the backup's hash only after the compaction. Do not hash before
-/// compacting: etcd would cache that wrong hash.
+/// Compacts the member's history up to the backup's `compact_revision`, then returns etcd's KV hash at `revision`.
+///
+/// The hash covers all uncompacted history, so it matches the backup's hash only after the same compaction. Do not
+/// request the hash earlier, because etcd would cache the mismatching value.
 async fn compact_and_hash(
     member: &MemberClient,
     revision: i64,

@@ -14,13 +14,15 @@ use crate::{
     resources::backup::{agent_pod::AGENT_CONTAINER, archiver_pod::ARCHIVER_POD_HASH_ANNOTATION},
 };
 
-/// The minimum time that the log archiver pod needs to go from ready back to unready.
+/// The shortest time in which a log archiver container can start, become ready and become unready again. If the pod's
+/// readiness last changed at least this long after the container started, the container must have been ready.
 const MIN_ARCHIVER_READY_PERIOD: SignedDuration = SignedDuration::from_secs(15);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogArchiverPodView {
     pub uid: String,
-    /// The pod's `deletionTimestamp`. If the node is unreachable, the pod still exists after this time and looks ready.
+    /// The pod's `deletionTimestamp`: the time by which the kubelet should have stopped it. On an unreachable node, the
+    /// pod outlives this time and may still be reported as ready.
     pub gone_by: Option<Timestamp>,
     /// Hash of the configuration that the running pod was created with, used to detect an outdated pod.
     pub made_from: Option<String>,
@@ -30,7 +32,8 @@ pub struct LogArchiverPodView {
     pub why: Option<String>,
     /// Whether the pod is in a terminal phase, for example after an eviction.
     pub is_over: bool,
-    /// The pod's creation time, if the log archiver has asked for its pod to be recreated (`EXIT_NEEDS_NEW_POD`).
+    /// Set if the log archiver has exited with `EXIT_NEEDS_NEW_POD` to ask for a new pod. Holds the current pod's
+    /// creation time, so that the operator can wait for the pod to reach a minimum age before recreating it.
     pub outdated_since: Option<Timestamp>,
     /// When the log archiver requested a new full backup, which it does by exiting with `EXIT_NEEDS_BACKUP`.
     pub wants_backup: Option<Timestamp>,

@@ -9,13 +9,14 @@ use kube::ResourceExt;
 
 use crate::{api::EtcdBackup, cluster::quorum::quorum_size, observe::Observed};
 
-/// How old the backup of the current data may be when an in-place restore begins to stop the members. This limits data
-/// loss, because later writes may be missing from that backup.
+/// Before an in-place restore, the operator backs up the current data. This is how old that backup may be when the
+/// operator begins to stop the members. The limit exists because writes made after the backup began may be lost.
 const MAX_PRE_RESTORE_BACKUP_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 const MEMBER_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// Maximum age of the pre-restore backup while an in-place restore waits for the member pods to terminate.
+/// While an in-place restore waits for the member pods to terminate, the backup of the data that it will replace counts
+/// as recent enough up to this age.
 const BACKUP_AGE_LIMIT_WHILE_STOPPING: SignedDuration = SignedDuration::from_hours(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +33,8 @@ impl BackupTimes {
     }
 }
 
-/// Whether the newest of `backups` is recent enough that an in-place restore may replace the current data. The backup
-/// must contain all writes except those of the last minute. `backups` is sorted from oldest to newest.
+/// Whether the newest of `backups` is recent enough that an in-place restore may replace the current data. Normally,
+/// that backup may be missing at most the last minute of writes. `backups` is sorted from oldest to newest.
 pub(in crate::observe) fn is_backup_fresh(
     backups: &[BackupTimes],
     observed: &Observed,

@@ -201,7 +201,8 @@ pub struct LatestBackup {
     /// Names of pre-upgrade backups that were deleted before they completed. A name is not reused, because the store
     /// may hold partial data under it.
     pub deleted: BTreeSet<String>,
-    /// The backups taken before external members are removed. Maps each backup's name to whether it is complete.
+    /// Whether each pre-removal backup is complete, by backup name. The operator takes such a backup before it removes
+    /// external members (members that it does not run).
     pub before_removal: BTreeMap<String, bool>,
     /// Creation time and status message of an incomplete backup that is newer than the latest complete one.
     pub failing: Option<(Timestamp, String)>,

@@ -108,8 +108,8 @@ fn backup_blocking_upgrade(
     awaited_backup_for_version(&desired.identity, target, &latest.cloned().unwrap_or_default())
 }
 
-/// Returns the highest etcd version among the members that the operator runs. `status.version` also counts external
-/// members, which the user may upgrade first.
+/// Returns the highest etcd version among the members that the operator runs. This can be lower than `status.version`,
+/// which also covers external members that the user may have upgraded first.
 fn highest_managed_version(
     identity: &ClusterIdentity,
     status: &EtcdClusterStatus,
@@ -123,9 +123,9 @@ fn highest_managed_version(
         .or_else(|| status.version.as_ref()?.parse().ok())
 }
 
-/// Returns the name of the backup that must complete before the cluster moves to etcd version `target`. Returns `None` once
-/// that backup has completed. A backup made for an earlier move to the same version is not reused, because it lacks the
-/// writes made since.
+/// Returns the name of the backup that must complete before the cluster changes to etcd version `target`, or `None`
+/// once that backup has completed. If the cluster has changed to `target` before, the backup from that time is not
+/// reused, because it lacks the later writes.
 fn awaited_backup_for_version(
     identity: &ClusterIdentity,
     target: EtcdVersion,

@@ -16,8 +16,9 @@ pub const BEFORE_RESTORE_ANNOTATION: &str = "etcd.etcd.io/before-restore";
 /// Delay before a failed pre-restore backup is retried, counted from the creation of that backup.
 const PRE_RESTORE_BACKUP_RETRY_DELAY: SignedDuration = SignedDuration::from_hours(2);
 
-/// A failed pre-restore backup counts as an attempt for a restore request if it was created at most this long before
-/// the request. An older one belongs to an earlier request, so a new backup starts immediately.
+/// How long before a restore request a failed pre-restore backup may have been created and still count as an attempt
+/// for that request. An older failed backup belongs to an earlier request, so the operator starts a new backup without
+/// waiting for the retry delay.
 const PRE_RESTORE_BACKUP_REUSE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
 /// Progress of the backup that saves the cluster's current data before an in-place restore replaces that data.
@@ -55,13 +56,14 @@ impl<'a> BeforeRestoreAnnotation<'a> {
         Some(Self { cluster_id, target })
     }
 
-    /// Returns `None` unless `backup` is a pre-restore backup.
+    /// Parses the annotation that marks `backup` as taken just before a restore. Returns `None` for any other backup.
     pub(crate) fn from_backup(backup: &'a EtcdBackup) -> Option<Self> {
         Self::parse(backup.annotations().get(BEFORE_RESTORE_ANNOTATION)?)
     }
 }
 
-/// Returns the progress of the backup that must precede the restore of `source`, and why that backup is waiting.
+/// Returns the state of the backup that the operator takes before it restores `source`. If that backup exists but is
+/// not complete, also returns the reason, if known.
 pub(super) fn pre_restore_backup_state(
     backups: &[EtcdBackup],
     cluster_name: &str,

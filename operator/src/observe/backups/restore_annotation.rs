@@ -4,7 +4,8 @@ use jiff::Timestamp;
 
 use crate::{cluster::identity::RESTORE_ANNOTATION, observe::parse_member_id};
 
-/// Suffix of the `restore` annotation that skips the backup of the current data.
+/// An optional suffix of the `restore` annotation's value. With it, the operator does not back up the current data
+/// before the restore.
 const SKIP_BACKUP_SUFFIX: &str = "anyway";
 
 /// Prefix of the optional timestamp in the `restore` annotation. The timestamp is the start of a cluster outage. If it
@@ -15,13 +16,14 @@ pub(crate) const OUTAGE_TIME_PREFIX: &str = "outage-";
 pub(super) struct ParsedRestoreAnnotation<'a> {
     pub(super) backup: &'a str,
     pub(super) anyway: bool,
-    /// Start time of the cluster outage that this request is limited to, if any. The restore commands that the operator
-    /// suggests include this time, so that they cannot replace the data after the cluster has recovered.
+    /// If set, the restore request is valid only during the cluster outage that began at this time. The operator
+    /// includes this time in the restore commands that it suggests, so that running one after the cluster has recovered
+    /// cannot replace the data.
     pub(super) outage: Option<Timestamp>,
 }
 
-/// Parses `value`, the `restore` annotation. Returns `None` if it names an etcd cluster ID other than `cluster_id`. This
-/// is also the case once the requested restore has completed, because a restore changes the cluster ID.
+/// Parses `value`, the `restore` annotation. Returns `None` if the annotation names an etcd cluster ID other than
+/// `cluster_id`. A restore changes the cluster ID, so the annotation of a completed restore also gives `None`.
 pub(super) fn parse_restore_annotation<'a>(
     value: &'a str,
     cluster_id: &str,

@@ -84,18 +84,19 @@ pub struct RestoreView {
 pub struct RestoreRequest {
     /// The raw value of the `restore` annotation.
     pub value: String,
-    /// Start time of the cluster outage that this request is limited to, if any. The restore may run only during that
-    /// outage.
+    /// The start time of an outage, if the `restore` annotation includes one. The request is then valid only during
+    /// that outage, so that it cannot replace the data after the cluster has recovered.
     pub outage: Option<Timestamp>,
-    /// Whether the restore source could not be resolved only because the API server did not answer.
+    /// Whether looking up the backup to restore failed with a transient error, because the API server did not answer.
     pub is_source_unknown: bool,
     /// Why the backup of the current data, which must precede the restore, is not complete yet.
     pub backup_reason: Option<BackupWaitReason>,
 }
 
 impl Observed {
-    /// Returns the revision or time to restore. Reads the annotation if the source is unusable, because a future target
-    /// may have passed by the time the user fixes the source.
+    /// Returns the revision or time to restore to. If the restore source is unusable, reads the target from the
+    /// `restore` annotation instead, so that the planner can reject a target in the future right away. Otherwise that
+    /// target could be in the past, and look valid, by the time the user fixes the source.
     pub(crate) fn restore_target(&self) -> Option<RestoreTarget> {
         if let Ok(source) = &self.restore.as_ref()?.source {
             return source.to;
@@ -105,7 +106,7 @@ impl Observed {
         parsed.backup.strip_prefix(RESTORE_TARGET_PREFIX)?.parse().ok()
     }
 
-    /// Whether the restore source is unknown only because of a transient API error.
+    /// Whether a transient Kubernetes API error kept the operator from looking up the backup to restore from.
     pub(crate) fn is_restore_source_unknown(&self) -> bool {
         let error = self.restore.as_ref().and_then(|it| it.source.as_ref().err());
         match &self.restore_request {
@@ -117,7 +118,7 @@ impl Observed {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum RestoreSourceError {
-    /// The API server did not answer, and the next reconcile asks again.
+    /// The API server did not answer. The operator retries in the next reconcile.
     Transient(String),
     /// The user has to fix the request or the spec.
     Permanent(String),
@@ -198,7 +199,8 @@ impl RestoreResolver<'_> {
 
     /// Returns the progress of the requested restore, and the parsed `restore` annotation if there is one.
     ///
-    /// A request that was already rejected has no progress (`None`), and causes no API call.
+    /// If the status shows that the operator has already rejected the request, returns `None` as the progress and makes
+    /// no API call.
     pub(crate) async fn observe_requested_restore(
         &self,
         observed: &Observed,
@@ -442,7 +444,8 @@ impl RestoreResolver<'_> {
         }
     }
 
-    /// Returns the current `spec.backup`. The temporary cluster of a restore test uses the `spec.backup` of its owner.
+    /// Returns this cluster's current `spec.backup`. If this is a temporary cluster created for a restore test, returns
+    /// the `spec.backup` of the EtcdCluster that owns it instead.
     async fn current_backup_options(&self) -> Result<Option<BackupOptions>, RestoreSourceError> {
         if !self.is_restore_test_cluster() {
             return Ok(self.cluster.spec.backup.clone());
@@ -464,7 +467,8 @@ impl RestoreResolver<'_> {
     /// Returns the restore source for an EtcdBackup without a status, such as one copied from another namespace. The
     /// data is assumed to be in the backup store under `name`.
     ///
-    /// Returns `None` if the backup may simply not have been taken yet.
+    /// Returns `None` if the EtcdBackup refers to another cluster that is bootstrapped, because that backup may still
+    /// be pending.
     async fn resolve_backup_without_status(
         &self,
         name: &str,
@@ -509,7 +513,8 @@ impl RestoreResolver<'_> {
         Ok(())
     }
 
-    /// Returns the newest etcd version that a restore can use. A restore applies a postponed upgrade that it needs.
+    /// Returns the newest etcd version that the restored cluster can run. This includes the version of a postponed
+    /// upgrade, because the operator applies that upgrade if the restore needs it.
     fn version_after_restore(&self) -> EtcdVersion {
         self.desired.version.max(self.desired.postponed_version.unwrap_or(self.desired.version))
     }

@@ -7,8 +7,8 @@
 
 use crate::{api::BackupWaitReason, cluster::desired::RestoreSource, observe::Observed};
 
-/// Whether to grant the user's request to skip the backup that precedes an in-place restore. `is_saved` is true if that
-/// backup is already complete. Otherwise, `reason` is why it is incomplete.
+/// Whether to grant the user's request to skip the backup of the current data before an in-place restore. `is_saved`
+/// says whether that backup is already complete. If it is not, `reason` says why.
 pub(in crate::observe) fn may_skip_pre_restore_backup(
     is_saved: bool,
     reason: Option<BackupWaitReason>,

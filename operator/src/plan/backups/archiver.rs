@@ -18,22 +18,23 @@ use crate::{
 /// unreachable and the pod is force-deleted. This is safe, because two archivers can run at once without harm.
 const FORCE_DELETE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// How long the operator waits before it recreates a log archiver pod that lacks its cloud workload identity.
+/// Minimum age of a log archiver pod before the operator recreates it because the pod started without its cloud
+/// workload identity credentials.
 const ARCHIVER_POD_RECREATE_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
-/// How long the log archiver pod may take to become ready after a full backup, in addition to its upload interval.
+/// After a full backup, the log archiver pod has this long, plus one log upload interval, to become ready.
 const ARCHIVER_READY_BASE_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
-/// How many full backups in a row the log archiver may request before back-off starts. On a busy cluster, the archiver
-/// needs two backups to catch up with the writes.
+/// How many full backups in a row the log archiver may request before the operator starts to delay further ones. The
+/// limit is two because, on a busy cluster, the archiver needs two backups to catch up with the writes.
 const MAX_BACKUP_REQUESTS_BEFORE_BACKOFF: usize = 2;
 /// The initial back-off between full backups that the log archiver requests. It doubles up to `MAX_BACKOFF_DELAY`.
 const MIN_BACKOFF_DELAY: SignedDuration = SignedDuration::from_mins(1);
 const MAX_BACKOFF_DELAY: SignedDuration = SignedDuration::from_hours(6);
 /// How far back the log archiver's full backups are counted when computing the delay before the next one.
 const BACKOFF_HISTORY_WINDOW: SignedDuration = SignedDuration::from_hours(24);
-/// If the log archiver runs for this long after a full backup without stalling, that backup no longer counts towards
-/// the back-off between full backups.
+/// Full backups that the log archiver requests in a row are delayed by a growing back-off. A backup does not add to
+/// that back-off if the archiver then ran for at least this long before it stalled again.
 const BACKOFF_RESET_PERIOD: SignedDuration = SignedDuration::from_mins(10);
 
 pub(in crate::plan) fn archiver_task(
@@ -75,11 +76,11 @@ fn is_backup_request_fulfilled(backups: &BackupsView, archiver: &LogArchiverPodV
     archiver.wants_backup.zip(made).is_some_and(|(requested, made)| made >= requested)
 }
 
-/// Estimates since when the log archiver has been waiting for a full backup.
+/// Estimates when the log archiver began to wait for a full backup. Returns `None` if it is not waiting, or a backup
+/// has been taken since.
 ///
-/// The archiver normally requests the backup, but that request can be lost when its pod is replaced. So a pod that
-/// stays unready although etcd has quorum is assumed to be waiting since it became unready. Returns `None` if the pod
-/// is not waiting, or a backup was taken in the meantime.
+/// An estimate is needed because the archiver's own backup request can be lost when its pod is replaced. If the pod
+/// stays unready although etcd has quorum, the wait is assumed to have begun when the pod became unready.
 fn infer_backup_request_time(
     observed: &Observed,
     backups: &BackupsView,
@@ -100,8 +101,10 @@ fn archiver_ready_timeout(backups: &BackupsView) -> SignedDuration {
     ARCHIVER_READY_BASE_TIMEOUT + SignedDuration::from_secs(interval.unwrap_or_default())
 }
 
-/// Returns the task that takes a full backup, from which the log archiver can resume streaming. Returns `None` if a
-/// backup is already running, if the latest backup may still be enough, or if too many backups were taken recently.
+/// Returns a task that takes a full backup, so that the log archiver can resume streaming from that backup.
+///
+/// Returns `None` if a backup is already running, if the archiver may still be able to resume from the latest backup,
+/// or if the archiver has requested too many backups in a row.
 fn request_full_backup(
     desired: &Desired,
     backups: &BackupsView,
@@ -125,8 +128,8 @@ fn request_full_backup(
 
 /// Whether the `latest` full backup may be enough for the log archiver to resume streaming.
 ///
-/// That is the case if the backup began at or after the archiver's request. A backup that has only just completed also
-/// counts, because the archiver needs time to try it.
+/// True if the backup began at or after `requested_at`, when the archiver asked for one. Also true if the backup has
+/// only just completed, because the archiver may not have tried to resume from it yet.
 fn may_resume_from_latest_backup(
     backups: &BackupsView,
     latest: &LatestBackup,

@@ -56,7 +56,7 @@ pub(super) fn backup_tasks(
     all.into_iter().flatten().collect()
 }
 
-/// Stops the restore pod after the user has withdrawn the request.
+/// Returns the task that stops the restore pod, if the user has withdrawn the restore request.
 fn stop_restore_task(observed: &Observed) -> Option<Task> {
     let pod = observed.unwanted_restore.as_ref().filter(|pod| !pod.terminating)?;
     Some(Task::StopRestore { pod: pod.name.clone(), uid: pod.uid.clone() })
@@ -76,7 +76,8 @@ fn discard_restored_data_task(desired: &Desired, observed: &Observed) -> Option<
     is_useless.then(|| Task::DiscardRestoredData { claim: claim.uid.clone() })
 }
 
-/// Returns the task that backs up the current data before an in-place restore. Both use the same backup store.
+/// Returns the task that backs up the current data before an in-place restore. The new backup goes to the store that
+/// the restore reads from.
 fn pre_restore_backup(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Task> {
     let cannot = matches!(plan.waiting, Some(Waiting::RestorePending { fault: true, .. }));
     match observed.restore.as_ref().filter(|_| !cannot && desired.size > 0)? {

@@ -31,7 +31,8 @@ pub(in crate::plan) const NEEDS_METRICS_MESSAGE: &str = "does not serve /metrics
     which needs the metrics to promote new members safely. The flag --listen-client-http-urls \
     moves /metrics away from the client URL";
 
-/// Returns a plan that accepts or rejects the join. `None` if no join is requested.
+/// Returns a plan that accepts or rejects the request to join an external etcd cluster (`spec.bootstrap.join`). Returns
+/// `None` if there is no such request.
 pub(in crate::plan) fn plan(desired: &Desired, observed: &Observed) -> Option<Plan> {
     let host = observed.others.host.as_ref()?;
     if let Some(earlier) = bootstrap::leftover_pvcs_wait_reason(desired, observed) {
@@ -177,8 +178,8 @@ fn is_loopback_url(url: &str) -> bool {
     host == "localhost" || address.is_ok_and(|it| it.is_loopback() || it.is_unspecified())
 }
 
-/// Checks that the new members' quota and volumes can hold the database. Otherwise a `NOSPACE` alarm would block writes
-/// in the whole cluster.
+/// Returns an error message if the new members' quota or volumes are too small for the database of the cluster that
+/// they join. Joining anyway would raise a `NOSPACE` alarm, which blocks writes in the whole cluster.
 fn capacity_problem(desired: &Desired, target: &JoinTargetCluster) -> Option<String> {
     let details = || target.says.values().flatten();
     let is_explicit = desired.options.quota_backend_bytes.is_some();

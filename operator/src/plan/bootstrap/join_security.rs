@@ -40,7 +40,7 @@ pub(super) fn client_access_problem(
     Some(why.to_owned())
 }
 
-/// Whether the new members' `auth-token` flag selects JWTs. The flag's name may have a prefix such as `--`.
+/// Whether the `auth-token` flag in the spec makes etcd issue JWTs. Accepts both `auth-token` and `--auth-token`.
 fn issues_jwt(desired: &Desired) -> bool {
     let mut flags = desired.options.flags.iter();
     flags

@@ -30,11 +30,13 @@ const STUCK_SEED_POD_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
-/// Extra delay before the operator makes the kubelet retry a seed pod (which initializes a volume). It is added to the
-/// delay for member pods, because a needless retry makes the seed pod a second slower to delete.
+/// How much longer than for a member pod the operator waits before it makes the kubelet retry mounting the volume of a
+/// seed pod (which initializes that volume). It waits longer because a needless retry makes the seed pod's deletion
+/// take a second longer.
 const SEED_POD_EXTRA_START_TIME: SignedDuration = SignedDuration::from_secs(1);
 
-/// How long a seed pod may keep terminating after its grace period. Then its node counts as unreachable.
+/// How long a seed pod (which initializes a volume) may stay Terminating after its grace period. After that, the
+/// operator assumes that the pod's node is unreachable, and force-deletes the pod.
 const SEED_POD_TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// The next step in the bootstrap of an empty cluster.
@@ -57,8 +59,8 @@ pub enum SeedStep {
 pub enum SeedPodDeletionMode {
     /// Delete with a grace period.
     Graceful,
-    /// Delete with a grace period, and remove the pods' labels. Otherwise pod anti-affinity would keep the member pods
-    /// off the nodes where these pods are still terminating.
+    /// Delete with a grace period, and remove the seed pods' labels. With those labels, pod anti-affinity would keep
+    /// member pods off a node until its seed pod has terminated.
     ForMembers,
     /// Delete without a grace period, because the node is unreachable.
     Forced,
@@ -158,11 +160,11 @@ impl SeedPlanner<'_> {
         is_complete.then(|| SeedStep::Record { cluster: self.cluster.clone(), volumes })
     }
 
-    /// Returns the step that bootstraps with fewer members, if a majority of the volumes is initialized and the rest
-    /// have timed out.
+    /// Returns the step that bootstraps the cluster with fewer members, if a majority of the members' volumes are
+    /// initialized and the wait for the other volumes has timed out.
     ///
-    /// The omitted members join later. If their pods started now, they could take the only nodes on which the
-    /// initialized volumes can be mounted.
+    /// The other members are added after the bootstrap. Starting their pods now is unsafe, because those pods could
+    /// occupy the only nodes that can mount the initialized volumes.
     fn reduce_initial_member_count(&self) -> Option<SeedStep> {
         let seeded: BTreeMap<u32, &SeedPodView> = self.seed_pods_with_data().collect();
         let mut unseeded = self.observed.seeds.iter().filter(|(it, _)| !seeded.contains_key(it));

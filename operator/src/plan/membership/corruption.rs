@@ -10,8 +10,8 @@ use crate::{
     },
 };
 
-/// Rejects `action` during a `CORRUPT` alarm if it could change which data the majority has. Adding a voter could give
-/// the corrupt data a majority, and a planned removal could delete the only intact copy.
+/// Blocks a membership change (`action`) during a `CORRUPT` alarm if the change could alter which data the majority
+/// has. Adding a voter could give the corrupt data a majority, and a planned removal could delete the only intact copy.
 pub(in crate::plan) fn block_scaling_during_alarm(
     cluster: &Cluster<'_>,
     action: Action,
@@ -48,8 +48,8 @@ fn corrupt_ordinals(cluster: &Cluster<'_>) -> Vec<u32> {
     cluster.voters().filter(|(_, it)| is_corrupt(it.id)).map(|(ordinal, _)| ordinal).collect()
 }
 
-/// Retains the volumes of the members that differ from the majority, one per call. They may hold the only intact data,
-/// because a corrupt leader sends its database to every new or lagging member.
+/// Returns an action that retains the volume of one member whose hash differs from the majority's. Such a member may
+/// hold the only intact data, because a corrupt leader sends its database to every new or lagging member.
 pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
     corrupt_ordinals(cluster).into_iter().find_map(|ordinal| {
         let claim = cluster.observed.claims.get(&ordinal)?;
@@ -58,7 +58,9 @@ pub(super) fn retain_minority_volume(cluster: &Cluster<'_>) -> Option<Action> {
 }
 
 /// Disarms a stale `CORRUPT` alarm, because the alarm blocks writes on the whole cluster. An alarm is stale if the
-/// member that it names was removed, or if no member is corrupt. It stays while another member is known to be corrupt.
+/// member that it names was removed, or if no member is corrupt.
+///
+/// Does nothing while any current member is known to be corrupt.
 pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome {
     if !corrupt_ordinals(cluster).is_empty() {
         return RuleOutcome::Settled;
@@ -73,7 +75,8 @@ pub(in crate::plan) fn clear_corrupt_alarm(cluster: &Cluster<'_>) -> RuleOutcome
     RuleOutcome::Act(remove_unverified_learner(cluster).unwrap_or(Action::DisarmAlarm { id }))
 }
 
-/// Removes a learner before an alarm is disarmed. Only voters are compared, so the learner may be corrupt.
+/// Returns the next step in removing a learner, if there is one, before a `CORRUPT` alarm is disarmed. The learner may
+/// be corrupt, because the corruption check compares only the voters' data.
 fn remove_unverified_learner(cluster: &Cluster<'_>) -> Option<Action> {
     let (ordinal, learner) = cluster.learners().next()?;
     // A single voter may itself be the corrupt member.

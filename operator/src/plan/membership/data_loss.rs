@@ -15,7 +15,8 @@ use crate::{
     validate::version_from_image,
 };
 
-/// How long a volume may be unmountable before its data counts as lost. Its node may return under the same name.
+/// How long a member with an unmountable volume must be unresponsive before its data counts as lost. The operator waits
+/// because the volume's node may come back under the same name.
 const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// The evidence that a member's data is lost.
@@ -23,7 +24,8 @@ const VOLUME_MOUNT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 pub enum DataLoss {
     /// The PVC is missing, or is not the one on which the member last responded.
     VolumeReplaced,
-    /// The member's PVC is terminating. If the member still serves from it, a replacement is added before its removal.
+    /// The member's PVC is terminating. If the member still serves from that PVC, the operator adds a replacement
+    /// member before it removes this one.
     VolumeGoing,
     /// No node can mount the member's volume.
     VolumeUnreachable,
@@ -113,7 +115,8 @@ pub(in crate::plan) fn detect_data_loss(
 
 /// Whether `pod` runs the newest etcd minor version in the cluster. False without quorum.
 ///
-/// If such a pod exits because its etcd version is too old, the cause must be newer data on its volume, not a peer.
+/// If such a pod exits with the error that its etcd version is too old, no peer can be the cause, because none is
+/// newer. So the data on its volume must have been written by a newer etcd.
 fn runs_newest_minor_version(observed: &Observed, pod: &PodView) -> bool {
     let Some(own) = pod.image.as_deref().and_then(version_from_image) else { return false };
     let is_not_later = |it: &MemberStatusResponse| {
@@ -122,7 +125,8 @@ fn runs_newest_minor_version(observed: &Observed, pod: &PodView) -> bool {
     observed.membership.members().is_some() && observed.all_reports().all(is_not_later)
 }
 
-/// Whether etcd is running from this member's current PVC. If so, the PVC has data: etcd exits on an empty volume.
+/// Whether etcd is running from this member's current PVC. If so, the PVC must hold data, because etcd would have
+/// exited on an empty volume.
 pub(in crate::plan) fn is_running_from_current_pvc(observed: &Observed, ordinal: u32) -> bool {
     let Some(pod) = observed.pods.get(&ordinal) else { return false };
     let Some(claim) = observed.claims.get(&ordinal) else { return false };

@@ -69,7 +69,8 @@ pub(super) fn has_lost_its_volume(observed: &Observed, ordinal: u32, id: u64) ->
     claim.is_none_or(|claim| !claim.has_volume() || known.is_some_and(|known| claim.uid != *known))
 }
 
-/// Whether `claim` was deleted and its volume is not retained, so that the volume lasts only as long as its pod.
+/// Whether the PVC `claim` is terminating and its volume is not retained. The data is then lost as soon as the pod that
+/// mounts the PVC is deleted.
 pub(in crate::plan) fn is_volume_at_risk(claim: &ClaimView) -> bool {
     claim.terminating && claim.bound && claim.kept.is_none()
 }

@@ -58,8 +58,8 @@ pub(in crate::plan) fn has_voter_on_deleted_pvc(cluster: &Cluster<'_>) -> bool {
     next_voter_to_replace(cluster).is_some()
 }
 
-/// Whether every voter's PVC was deleted, so that only a learner or a former member can have a durable copy of the data.
-/// Ignores the state of the pods, because a voter in a terminating pod can still commit a membership change.
+/// Whether the PVC of every voter is terminating or gone. If so, at most a learner or a former member has a durable
+/// copy of the data. A voter counts even if its pod is terminating, because it can still commit a membership change.
 pub(super) fn are_all_voter_pvcs_deleted(cluster: &Cluster<'_>) -> bool {
     let observed = cluster.observed;
     cluster.external_voters().next().is_none()
@@ -80,7 +80,8 @@ pub(in crate::plan) fn needs_replacement_learner(cluster: &Cluster<'_>) -> bool 
 }
 
 /// Postpones a scale-down to 0 while a member runs on a deleted PVC, because stopping would lose that member's data.
-/// Returns `desired` with its size set to the number of voters whose PVCs are intact (at least 1).
+/// Returns `desired` with its size set to the number of voters whose PVCs are intact (at least 1), or `None` if there
+/// is nothing to postpone.
 pub(in crate::plan) fn postpone_scale_to_zero(
     desired: &Desired,
     observed: &Observed,
@@ -105,8 +106,8 @@ pub(in crate::plan) fn postpone_scale_to_zero(
     Some(Desired { size, ..desired.clone() })
 }
 
-/// Returns the next voter to replace. Prefers a voter whose PVC is already gone, then the highest ordinal, which a
-/// later scale-down would remove anyway.
+/// Returns the next voter to replace because its PVC was deleted. Prefers a voter whose PVC is already gone, and then
+/// the highest ordinal, because a later scale-down would remove that member anyway.
 fn next_voter_to_replace<'a>(cluster: &Cluster<'a>) -> Option<(u32, &'a Member)> {
     // The external members take over, so the scale-down needs no replacements.
     if cluster.desired.size == 0 && cluster.external_voters().count() >= cluster.voters().count() {
@@ -140,8 +141,8 @@ fn is_serving_from_deleted_pvc(
 
 /// Prevents the restart of a pod whose PVC was deleted, because that would destroy the member's data.
 ///
-/// Instead of such a restart, returns an in-place image update if the container is stopped and its image is outdated,
-/// or else a reason to wait. Any other `action` is returned unchanged.
+/// If `action` is such a restart, returns a reason to wait. If the pod's container is stopped and its image is
+/// outdated, may return an in-place image update instead. Any other `action` is returned unchanged.
 pub(in crate::plan) fn prevent_data_loss_on_restart(
     desired: &Desired,
     observed: &Observed,

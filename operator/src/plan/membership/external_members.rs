@@ -39,10 +39,11 @@ pub(in crate::plan) fn would_external_members_lose_quorum(cluster: &Cluster<'_>)
     is_guest && healthy.count() < quorum_size(cluster.gate.voter_count() + 1)
 }
 
-/// Returns a reason to wait for a backup before the promotion that takes the majority away from the external voters.
+/// Returns a reason to delay a learner's promotion until a backup has succeeded, if the promotion would take the
+/// majority away from the external voters.
 ///
-/// After that promotion, neither the external nor the managed voters have quorum on their own. Removing the external
-/// voters ends this fragile state, but needs the backup. So the backup must succeed first.
+/// Afterwards, neither the external nor the managed voters would have quorum on their own. The operator ends that
+/// fragile state by removing the external voters, which it may do only after a successful backup.
 pub(super) fn wait_for_backup_before_promotion(cluster: &Cluster<'_>) -> Option<Waiting> {
     let (others, voters) = (cluster.external_voters().count(), cluster.gate.voter_count());
     let ends_majority = others >= quorum_size(voters) && others < quorum_size(voters + 1);
@@ -172,11 +173,11 @@ fn external_member_names(cluster: &Cluster<'_>) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns advice to check for a network partition between the operator's members and the external members. Applies
-/// only if this EtcdCluster has joined an existing etcd cluster, whose members may still be serving.
+/// If this EtcdCluster has joined an existing etcd cluster, returns advice to check for a network partition between the
+/// operator's members and that cluster's own (external) members.
 ///
-/// A quorum recovery would be harmful here: the external members would shut down once they reached the recovered
-/// cluster.
+/// The advice does not suggest a quorum recovery, because the external members may still be serving, and would shut
+/// down once they reached the recovered cluster.
 pub(in crate::plan) fn partition_advice(
     identity: &ClusterIdentity,
     observed: &Observed,

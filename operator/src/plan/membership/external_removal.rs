@@ -20,7 +20,8 @@ fn approval_to_remove_members(cluster: &Cluster<'_>, members: &[&Member]) -> App
     approval_to_remove_ids(&cluster.desired.identity, ids)
 }
 
-/// Returns the current `remove-members` annotation with `/anyway` appended, which skips the backup before the removal.
+/// Returns the approval that removes external members without a backup first: the current value of the `remove-members`
+/// annotation, with `/anyway` appended.
 pub(super) fn approval_to_remove_without_backup(cluster: &Cluster<'_>) -> Approval {
     let ids = cluster.observed.others.dismissed.iter().map(|id| format!("{id:x}"));
     let mut approval = approval_to_remove_ids(&cluster.desired.identity, ids);
@@ -32,7 +33,8 @@ pub(super) fn removal_command(cluster: &Cluster<'_>, members: &[&Member]) -> Str
     approval_to_remove_members(cluster, members).kubectl_command(&cluster.desired.identity)
 }
 
-/// Returns the `remove-members` annotation that the message of `waiting` suggests to the user, if any.
+/// If the status message for the wait reason `waiting` asks the user to set the `remove-members` annotation, returns
+/// that annotation.
 pub(in crate::plan) fn suggested_removal_approval(
     cluster: &Cluster<'_>,
     waiting: &Waiting,

@@ -166,8 +166,9 @@ fn has_stale_member_id(cluster: &Cluster<'_>, ordinal: u32, member: &Member) -> 
     !member.has_started() && was_removed && is_its_own
 }
 
-/// Promotes a learner that is running but does not serve clients yet. This is safe: the other voters must be a quorum
-/// without the learner, and the leader rejects the promotion if the learner is not in sync.
+/// Promotes a learner that is running but does not serve clients yet. This is safe, because the operator requires the
+/// healthy voters to form a quorum without the learner, and the leader rejects the promotion if the learner is not in
+/// sync.
 ///
 /// Waiting for the learner to serve could cost seven seconds. A learner serves only after it applies the log entry that
 /// publishes its URLs. If it catches up from a snapshot, it can miss that entry, and must time out and publish again.

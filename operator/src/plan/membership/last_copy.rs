@@ -9,8 +9,8 @@ use crate::{
     plan::{Action, Plan, recovery::recover},
 };
 
-/// Returns `plan`, unless it deletes the pod that holds the last durable copy. The result then retains that volume
-/// instead, and a later plan deletes the pod.
+/// Returns `plan` unchanged, unless it deletes a pod whose Terminating PVC holds the last durable copy of the data. In
+/// that case, returns a plan that marks the volume as retained instead. A later reconcile deletes the pod.
 pub(in crate::plan) fn retain_before_pod_deletion(plan: Plan, observed: &Observed) -> Plan {
     let deletes_pod = |pod: u32| {
         matches!(plan.action, Some(Action::RestartPod { ordinal, .. }) if ordinal == pod)
@@ -28,7 +28,8 @@ pub(in crate::plan) fn retain_before_pod_deletion(plan: Plan, observed: &Observe
     }
 }
 
-/// If deleting the pod at `ordinal` releases a removed member's volume, returns the voter whose PVC makes that safe.
+/// Returns the ordinal of a voter with a durable copy of the data, if deleting the pod at `ordinal` would release a
+/// removed member's volume. The deletion is safe only while that voter keeps its PVC.
 pub(in crate::plan) fn voter_needed_for_pod_deletion(
     observed: &Observed,
     ordinal: u32,
@@ -37,7 +38,8 @@ pub(in crate::plan) fn voter_needed_for_pod_deletion(
     voter_with_durable_copy(observed)
 }
 
-/// Whether `claim` is terminating, is not retained yet, and holds the data of a former member of this cluster.
+/// Whether `claim` is a terminating PVC that holds the data of a former member of this cluster, and the operator has
+/// not yet retained its volume.
 fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) -> bool {
     let Some(data) = &claim.data_of else { return false };
     let is_member = || match observed.membership.members() {
@@ -49,7 +51,7 @@ fn is_deleted_claim_of_removed_member(observed: &Observed, claim: &ClaimView) ->
         && !is_member()
 }
 
-/// Whether a responding voter is external, or has a PVC that was not deleted.
+/// Whether some responding voter has a durable copy of the data: it is an external member, or its PVC was not deleted.
 pub(super) fn has_durable_copy(observed: &Observed) -> bool {
     voter_with_durable_copy(observed).is_some()
         || observed.others.reports().any(|it| is_voter(observed, it.member_id))

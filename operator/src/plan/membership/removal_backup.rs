@@ -16,7 +16,8 @@ fn needs_pre_removal_backup(desired: &Desired, observed: &Observed) -> bool {
     is_joining && observed.backups.is_some() && !observed.others.skips_backup
 }
 
-/// Whether the `remove-members` annotation names a current member, and its removal needs a backup.
+/// Whether the `remove-members` annotation names a current external member, and the operator must take a backup before
+/// it removes that member.
 pub(crate) fn is_pre_removal_backup_due(desired: &Desired, observed: &Observed) -> bool {
     let mut external = observed.recorded_external_members(&desired.identity);
     needs_pre_removal_backup(desired, observed)

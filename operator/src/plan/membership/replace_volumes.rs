@@ -108,8 +108,8 @@ fn is_replacement_needed(cluster: &Cluster<'_>, now: Timestamp) -> bool {
 /// Whether recreating the StatefulSet is blocked by a pending pre-upgrade backup, a rejected etcd version, or a pod
 /// template from a newer operator.
 ///
-/// These can last indefinitely. So the operator does not keep the extra member that it added for replacing volumes, and
-/// the status reports the blocker.
+/// Because these blockers can last indefinitely, the operator does not keep the extra member that it added to replace
+/// volumes. The status reports the blocker.
 fn is_stateful_set_recreation_blocked(cluster: &Cluster<'_>, now: Timestamp) -> bool {
     let Cluster { desired, observed, .. } = *cluster;
     let awaits_upgrade_backup = !maintenance::is_outside_maintenance_window(desired, now)
@@ -129,10 +129,10 @@ fn remove_learner_on_old_storage_class(cluster: &Cluster<'_>) -> Option<Action> 
     Some(Action::RemoveMember { ordinal, id: learner.id, why: RemovalReason::VolumeOutdated })
 }
 
-/// Recreates the StatefulSet to change its immutable volume claim template.
+/// Returns the action that recreates the StatefulSet, if its immutable volume claim template has to change.
 ///
-/// Normally waits for the maintenance window. Correcting a template with an unusable class or size does not wait,
-/// because that replaces no volumes.
+/// The change normally waits for the maintenance window, because volumes are replaced afterwards. It does not wait if
+/// it only corrects an unusable StorageClass or size in the template, because no volumes are replaced then.
 pub(in crate::plan) fn update_claim_template(
     cluster: &Cluster<'_>,
     now: Timestamp,

@@ -17,7 +17,8 @@ use crate::{
     validate::Desired,
 };
 
-/// Plans the removal of one surplus member. A leader transfers leadership first.
+/// Plans the removal of one member if there are more voters than the desired size. If the chosen member is the leader,
+/// plans a leadership transfer first.
 pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timestamp) -> RuleOutcome {
     let desired = cluster.desired;
     // The rules that replace a deleted or outdated PVC remove the surplus member themselves.
@@ -73,8 +74,9 @@ pub(in crate::plan) fn remove_surplus_member(cluster: &Cluster<'_>, now: Timesta
     }
 }
 
-/// Returns a reason to wait if the member at `leaving` is the only endpoint of the client Service, and a remaining
-/// member is about to become one. A promoted learner becomes ready only at its next readiness probe.
+/// Returns a reason to delay removing the member with ordinal `leaving`, if it is the client Service's only endpoint
+/// and a healthy voter that stays is not ready yet. That happens just after a learner is promoted, because its pod
+/// becomes ready only at the next readiness probe.
 fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Waiting> {
     let Cluster { desired, observed, .. } = *cluster;
     if !drain::is_only_serving_pod(observed, leaving) {
@@ -92,12 +94,12 @@ fn wait_for_another_ready_pod(cluster: &Cluster<'_>, leaving: u32) -> Option<Wai
 /// Chooses the member to remove in a scale-down, by default the one with the highest ordinal.
 ///
 /// An unreachable member is chosen instead in two cases:
-/// 1. Its ordinal is beyond the desired size, and the desired number of members respond.
+/// 1. The scale-down would remove its ordinal anyway, and at least the desired number of voters respond.
 /// 2. Removing a healthy member would leave no fault tolerance, or fewer copies of the data than the desired size.
 ///
 /// # Errors
-/// In case 2, returns a reason to wait until the member has been down for `DEAD_MEMBER_TIMEOUT`. Its node may only be
-/// rebooting.
+/// In case 2, returns a reason to wait until the unreachable member has been down for `DEAD_MEMBER_TIMEOUT`, because
+/// its node may only be rebooting.
 fn choose_member_to_remove<'a>(
     desired: &Desired,
     cluster: &Cluster<'a>,
@@ -132,9 +134,11 @@ fn choose_member_to_remove<'a>(
     })
 }
 
-/// Whether an unreachable member has been down for [`DEAD_MEMBER_TIMEOUT`]. For a member that has never responded, the
-/// time counts from the creation of its pod; a surplus one without a pod is dead at once. A lost status also makes a
-/// member look as if it never responded, so the time counts from the status's oldest condition if that is later.
+/// Whether an unreachable member has been down for [`DEAD_MEMBER_TIMEOUT`].
+///
+/// If the status records no response from the member, the time counts from its pod's creation or from the oldest status
+/// condition, whichever is later (the status may have been lost and rebuilt). If such a member has no pod, it is dead
+/// only if its ordinal is beyond the desired size.
 fn is_dead(cluster: &Cluster<'_>, (ordinal, member): (u32, &Member), now: Timestamp) -> bool {
     let Some(status) = cluster.observed.member_status_by_id(member.id) else { return false };
     let since = match (&status.last_seen, &status.version, cluster.observed.pods.get(&ordinal)) {
@@ -176,11 +180,11 @@ fn is_claim_unused(claim: &ClaimView, pod: &PodView) -> bool {
     for_it && !pod.has_run() && !pod.terminating
 }
 
-/// Deletes the PVC of a removed member. The timing depends on the PVC's ordinal. For example, with members 0, 2 and 4
-/// and a desired size of 3:
-/// - PVC 5 (above all members) is deleted once its pod is terminating or gone.
-/// - PVC 1 (below the desired size) is deleted immediately. Its volume is freed when a new member takes ordinal 1.
-/// - PVC 3 (beyond the desired size) is deleted only after member 4 and its pod are gone.
+/// Deletes the PVC of a removed member, at a time that depends on the PVC's ordinal. For example, with members 0, 2 and
+/// 4 and a desired size of 3:
+/// - PVC 5 (above the highest member) is deleted once its pod is terminating or gone.
+/// - PVC 1 (a gap that a new member will fill) is deleted immediately. Its volume is freed when that member is added.
+/// - PVC 3 (a gap that no member will fill) is deleted only after member 4 and pod 3 are gone.
 pub(in crate::plan) fn delete_leftover_claim(cluster: &Cluster<'_>) -> RuleOutcome {
     if let Some(keep) = recover::retain_leftover_volume(cluster) {
         return RuleOutcome::Act(keep);

@@ -27,8 +27,8 @@ pub(in crate::plan) fn add_learner(cluster: &Cluster<'_>) -> RuleOutcome {
     RuleOutcome::Act(Action::AddLearner { ordinal })
 }
 
-/// Checks that a member can be removed. A responsive member is removed only while all other voters are healthy. When
-/// removing a corrupt member, other corrupt voters are tolerated, because they will never become healthy.
+/// Checks that member `id` can be removed. A voter that sees a leader may be removed only while all other voters are
+/// healthy. If `id` is corrupt, other corrupt voters do not block its removal, because they will never become healthy.
 pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Result<(), QuorumError> {
     cluster.gate.check_removal(id)?;
     let is_corrupt = |id| cluster.observed.corruption.is_member_corrupt(id);
@@ -38,8 +38,8 @@ pub(in crate::plan) fn check_can_remove(cluster: &Cluster<'_>, id: u64) -> Resul
     cluster.gate.check_restart(id)
 }
 
-/// Transfers leadership to the best other healthy voter, if there is one. When scaling to 0, an external voter is
-/// preferred.
+/// Returns the action that moves leadership from the current leader (ordinal `from`, member ID `leaving`) to another
+/// healthy voter, or `None` if there is none. When scaling to 0, prefers a voter that this operator does not manage.
 pub(in crate::plan) fn transfer_leadership(
     cluster: &Cluster<'_>,
     from: u32,

@@ -21,8 +21,9 @@ pub(in crate::plan) fn restart_blocking_pod(cluster: &Cluster<'_>) -> Option<Act
     restart_pod_blocking_stateful_set(cluster.observed, &cluster.members.keys().copied().collect())
 }
 
-/// Restarts a stuck pod that keeps the StatefulSet from creating a member's pod, in a cluster without quorum. etcd's
-/// member list is unavailable then, so every ordinal that has a configuration file is assumed to be a member.
+/// In a cluster without quorum, restarts a stuck pod that keeps the StatefulSet from creating a member's pod. Because
+/// etcd's member list is unavailable without quorum, every ordinal that has an etcd configuration file is assumed to be
+/// a member.
 pub(in crate::plan) fn unblock_pods_without_quorum(
     desired: &Desired,
     observed: &Observed,

@@ -15,8 +15,8 @@ use crate::{
     validate::Desired,
 };
 
-/// How long a container must have run before the operator skips its restart back-off by recreating the pod. This also
-/// limits how often a pod is recreated.
+/// The operator recreates a pod to skip the kubelet's restart back-off only if the killed container had run for at
+/// least this long. The minimum also limits how often a pod is recreated.
 const MIN_UPTIME_TO_SKIP_BACKOFF: SignedDuration = SignedDuration::from_secs(10);
 /// A container that has not restarted this long after its exit is assumed to be in the kubelet's restart back-off.
 const RESTART_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs(3);
@@ -26,7 +26,8 @@ const VOLUME_BACKOFF_DETECTION_DELAY: SignedDuration = SignedDuration::from_secs
 /// Exit codes of a process killed by SIGKILL or SIGTERM.
 const SIGKILL_SIGTERM_EXIT_CODES: [i32; 2] = [137, 143];
 
-/// Recreates a pod whose killed container waits in the kubelet's restart back-off. A new pod starts without back-off.
+/// Recreates a pod whose container was killed and now waits in the kubelet's restart back-off. This skips the wait,
+/// because a new pod starts without back-off.
 pub(in crate::plan) fn skip_backoff(
     desired: &Desired,
     observed: &Observed,
@@ -42,8 +43,8 @@ pub(in crate::plan) fn skip_backoff(
     restart::restart_pod_action(observed, *ordinal, RestartReason::HeldBack)
 }
 
-/// Makes the kubelet retry a pod whose first start failed because the PVC was not bound yet. Any change to the pod
-/// triggers the retry. The kubelet would otherwise wait 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
+/// Returns an action that annotates a pod whose first start failed because its PVC was not bound yet. Any change to a
+/// pod makes the kubelet retry at once, instead of after 10 to 15 s (`backOffPeriod` in `pod_workers.go`).
 pub(in crate::plan) fn resync_stuck_pod(observed: &Observed, now: Timestamp) -> Option<Action> {
     let mut pods = observed.pods.iter();
     // A seed pod has bound such a PVC before any member existed.

@@ -21,7 +21,8 @@ use crate::{
 
 type ConfigFiles = BTreeMap<String, String>;
 
-/// Adds the fence line, which makes etcd exit, to the configuration file of each fenced member that can safely stop.
+/// Adds a line that makes etcd exit at startup to the configuration file of each member that the user has fenced (asked
+/// to keep stopped). Skips members that cannot be stopped safely.
 pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFiles) -> ConfigFiles {
     for (ordinal, member) in &cluster.members {
         let name = member_config::file_name(&cluster.desired.identity, *ordinal);
@@ -35,10 +36,10 @@ pub(in crate::plan) fn apply_fences(cluster: &Cluster<'_>, mut files: ConfigFile
     files
 }
 
-/// Keeps a fenced member stopped when its configuration file is rewritten during an outage.
+/// Returns `updated`, a member's rewritten etcd configuration file, with the fence carried over from the `live` file.
 ///
-/// A fence is a line in that file that makes etcd exit. If the `live` file has this line and the `fenced` annotation
-/// still lists the member, returns `updated` with the line added.
+/// A fence is a line that makes etcd exit, so that the member stays stopped during an outage. The fence is carried over
+/// only if the `fenced` annotation still lists the member.
 pub(in crate::plan) fn preserve_fence(
     desired: &Desired,
     ordinal: u32,
@@ -111,7 +112,8 @@ pub(in crate::plan) fn wait_while_fenced(cluster: &Cluster<'_>) -> Option<Waitin
     Some(Waiting::Fenced { member: desired.identity.member_name(*ordinal), is_resized })
 }
 
-/// Restarts a pod that is no longer fenced. The kubelet would take minutes to pick up the new configuration file.
+/// Restarts the pod of a member that the user has unfenced (allowed to run again). Without a restart, etcd would stay
+/// down for minutes, until the kubelet refreshes the mounted configuration file.
 pub(in crate::plan) fn restart_unfenced_member(
     desired: &Desired,
     observed: &Observed,

@@ -20,7 +20,8 @@ pub(in crate::plan) fn trusts_only_lost_cas(observed: &Observed, pod: &PodView) 
     !pod.terminating && useless.any(|it| pod.accepted.as_ref() == Some(it))
 }
 
-/// Whether the running `pod` is left for the user to restart, because the external members may reject it afterwards.
+/// Whether the operator must leave it to the user to restart `pod`, a running pod that trusts only lost CAs. The
+/// restart would give the member a certificate from a new CA, which the external members may reject.
 pub(super) fn is_restart_withheld(desired: &Desired, observed: &Observed, pod: &PodView) -> bool {
     desired.withholds_lost_ca_restarts
         && pod.running

@@ -19,7 +19,8 @@ pub(in crate::plan) fn restart_pod_action(
     Some(Action::RestartPod { ordinal, uid, why })
 }
 
-/// Returns the action that restarts an outdated pod, once the StatefulSet would recreate it from the new template.
+/// Returns the action that restarts an outdated pod. Returns `None` while the StatefulSet controller would still
+/// recreate the pod from the old template.
 pub(super) fn restart_outdated_pod(
     desired: &Desired,
     observed: &Observed,

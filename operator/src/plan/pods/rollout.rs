@@ -71,7 +71,8 @@ fn needs_restart(desired: &Desired, observed: &Observed, pod: &PodView) -> bool 
     template::is_outdated(desired, pod) && !lost_ca::is_restart_withheld(desired, observed, pod)
 }
 
-/// Whether every unhealthy voter still needs a restart. They would otherwise all wait for each other to recover.
+/// Whether every unhealthy voter has an outdated pod. If so, the operator may restart one of them although others are
+/// unhealthy too. Without this exception, each restart would wait forever for the other voters to recover.
 fn are_all_unhealthy_voters_outdated(cluster: &Cluster<'_>) -> bool {
     let is_outdated = |ordinal| {
         let pod = cluster.observed.pods.get(&ordinal);
@@ -92,8 +93,9 @@ fn is_pvc_terminating_without_data(desired: &Desired, observed: &Observed, ordin
 
 /// Whether recreating the outdated `pod` would achieve anything.
 ///
-/// While spec edits are postponed, the new pod may be identical to the old one. A restart is then useful only if the
-/// pod is misconfigured, differs from the StatefulSet's template, or has a restart request from the user.
+/// Normally true. But while a spec edit is postponed, the StatefulSet keeps its old pod template, so a new pod may be
+/// identical to `pod`. The result is then true only if `pod` is misconfigured, differs from that template, or has a
+/// restart request from the user.
 fn would_restart_change_pod(
     desired: &Desired,
     observed: &Observed,
@@ -276,8 +278,8 @@ fn is_unready_in_long_outage(observed: &Observed, ordinal: u32, now: Timestamp) 
 /// Returns a reason to delay a minor version downgrade until the databases are converted to the older format. The
 /// members would otherwise fail to start.
 ///
-/// Spec validation can miss a downgrade that directly follows an upgrade. It compares the spec with the version in the
-/// status, which may still be the version from before the upgrade.
+/// The planner cannot rely on spec validation for this, because validation compares `spec.version` with the version in
+/// the status. Just after an upgrade, the status may still show the old version, which hides the downgrade.
 fn downgrade_blocker(cluster: &Cluster<'_>) -> Option<String> {
     let (observed, version) = (cluster.observed, cluster.desired.version);
     let mut members = cluster.members.values();

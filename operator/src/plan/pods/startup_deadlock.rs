@@ -16,7 +16,8 @@ use crate::plan::{Action, Cluster, RestartReason};
 /// resolve, a member with no data normally starts in less time.
 const JOIN_DEADLOCK_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
-/// Restarts the deadlocked member with the highest ordinal. This closes the connections that block the other members.
+/// If several new members are stuck waiting for each other to start, restarts the one with the highest ordinal. The
+/// restart closes the connections on which the others are blocked.
 pub(in crate::plan) fn break_deadlock(cluster: &Cluster<'_>, now: Timestamp) -> Option<Action> {
     let observed = cluster.observed;
     let starting = cluster.members.iter().filter_map(|(ordinal, member)| {

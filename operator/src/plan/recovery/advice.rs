@@ -112,7 +112,7 @@ pub(in crate::plan) fn deleted_claim_advice(
 }
 
 /// Returns advice on how to save the data of a member whose PVC was deleted. If another volume, an external voter or a
-/// backup also has the cluster's data, the advice adds a command to skip saving and delete the member's pod.
+/// backup also has the cluster's data, the advice offers an alternative: deleting the member's pod without saving.
 pub(in crate::plan) fn save_data_advice(
     desired: &Desired,
     observed: &Observed,
@@ -155,8 +155,8 @@ fn restore_steps(identity: &ClusterIdentity, observed: &Observed, restore: Appro
     Advice { message, approvals }
 }
 
-/// Returns advice if an external voter is running but the operator cannot log in to check its data. A quorum recovery
-/// while that voter runs could cause a split brain.
+/// Returns advice for the user if an external voter is running but the operator cannot log in to check its data. The
+/// advice is to stop that voter first, because a quorum recovery while it runs could cause a split brain.
 pub(super) fn external_login_failure_advice(observed: &Observed) -> Option<Advice> {
     let mut voters = observed.status.members.iter().filter(|it| !it.learner);
     let voter =
@@ -272,7 +272,8 @@ fn learner_restore_advice(
     )
 }
 
-/// Returns the steps that restore the database file of member `id` from the PVC with this ordinal.
+/// Returns instructions that tell the user how to restore a cluster from the database file of member `id`. The file is
+/// on the PVC with ordinal `ordinal`.
 fn database_restore_steps(identity: &ClusterIdentity, ordinal: u32, id: u64) -> String {
     let ClusterIdentity { name, namespace, .. } = identity;
     let (claim, directory) = (identity.pvc_name(ordinal), data_dir(id));
@@ -362,7 +363,8 @@ fn advice_without_survivor(
     Advice { message, approvals: restore.into_iter().collect() }
 }
 
-/// Returns the target of the last restore if the latest backup holds the data that this restore discarded.
+/// Returns the target of the last restore if the user should repeat that restore instead of restoring the latest
+/// backup. That is the case if the latest backup was taken just before the restore, and so holds the discarded data.
 fn restore_target_to_repeat(observed: &Observed) -> Option<&str> {
     let latest = observed.backups.as_ref()?.latest.as_ref()?;
     let replaced = BeforeRestoreAnnotation::parse(latest.before_restore.as_ref()?)?.cluster_id;
@@ -487,8 +489,8 @@ fn restore_request_for_current_outage(
     restore_request_for_outage(backup, observed, outage_start(observed).unwrap_or(now))
 }
 
-/// Builds a `restore` annotation for `backup` that is valid during only one outage. `outage_time` identifies that
-/// outage, and can be any time within it.
+/// Builds a `restore` annotation that requests a restore from `backup`. The request is valid only during the outage
+/// that includes `outage_time`.
 pub(in crate::plan) fn restore_request_for_outage(
     backup: &str,
     observed: &Observed,

@@ -31,13 +31,15 @@ pub struct QuorumLoss {
     pub silent: Vec<(String, String)>,
     /// Voters that run with their data, the most up to date first.
     pub survivors: Vec<Survivor>,
-    /// The number of external voters that answer. They have their data, but the operator cannot restart them.
+    /// The number of external voters (those that the operator does not run) that respond. They still have their data,
+    /// but the operator cannot restart them.
     pub external: usize,
-    /// Number of voters that have a leader. If they are a majority, the cluster is only slow and has not lost quorum.
+    /// The number of voters that report having a leader. If these voters are a majority, the cluster is only slow and
+    /// has not lost quorum.
     pub led: usize,
 }
 
-/// A voter that runs with its data in a cluster without quorum.
+/// A voting member that is still running and still has its data after the cluster lost quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     pub ordinal: u32,

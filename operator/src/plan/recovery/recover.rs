@@ -43,8 +43,9 @@ use crate::{
     validate::Desired,
 };
 
-/// How long a quorum recovery waits for the surviving member to become leader. With `force-new-cluster` that takes at
-/// most two seconds, so a member that is still leaderless must have started without the flag.
+/// How long a quorum recovery waits for the surviving member to become leader. A member started with
+/// `force-new-cluster` needs at most two seconds. If the member has no leader after this timeout, the operator
+/// concludes that it started without the flag.
 const SURVIVOR_ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a quorum recovery waits for the surviving member to serve requests. After that, the operator assumes that
@@ -54,7 +55,8 @@ const SURVIVOR_SERVING_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// How long a quorum recovery gives the restarted surviving member to become leader and publish its member name.
 const SURVIVOR_STARTUP_GRACE_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
-/// Plans for a bootstrapped cluster that has no quorum: starts an approved recovery, or waits and gives advice.
+/// Returns the plan for a bootstrapped cluster that has no quorum: start a quorum recovery if the user has approved
+/// one, or else wait and give advice. `why` is the reason why the member list is unknown.
 pub(in crate::plan) fn plan(
     desired: &Desired,
     observed: &Observed,
@@ -122,8 +124,8 @@ fn running_external_members_advice(desired: &Desired, observed: &Observed) -> Op
 
 /// Plans the next step of the quorum recovery in progress, or returns `None` if there is none.
 ///
-/// The recovery is abandoned if the surviving member loses its data. The plan then only waits until the status marks
-/// the user's approval as expired.
+/// Abandons the recovery if the surviving member loses its data. In that case, returns a plan that waits until the
+/// status records the user's approval as used, so that the approval cannot start a recovery from another member.
 fn continue_recovery(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<Plan> {
     let (ordinal, id) = member_with_force_new_cluster(desired, observed)?;
     if has_survivor_lost_data(desired, observed, now) {
@@ -165,7 +167,8 @@ fn plan_force_new_cluster(
     Plan { config: Some(config), protected_voters: 1, ..Plan::wait(waiting) }
 }
 
-/// Returns the surviving member's pod UID from before the quorum recovery, as recorded in its configuration file.
+/// Returns the UID that the surviving member's pod had before the quorum recovery. The member's configuration file
+/// records that UID.
 fn pre_recovery_pod_uid(observed: &Observed) -> Option<&str> {
     let mut files = observed.config.iter().flat_map(BTreeMap::values);
     files.find_map(|file| member_config::previous_pod_uid(file))
@@ -194,9 +197,9 @@ fn restart_with_force_new_cluster(
     restart_pod_action(observed, ordinal, RestartReason::ForceNewCluster).filter(|_| is_old)
 }
 
-/// During a quorum recovery, restarts a pod that still runs one of the dropped members. Those members could otherwise
-/// regain a majority and accept writes that would later be lost. etcd cannot start in the new pod, which has no
-/// configuration file until its member is added again.
+/// During a quorum recovery, restarts a pod that still runs a member other than `survivor`. Those dropped members could
+/// otherwise regain a majority and accept writes that would later be lost. The restart keeps the member stopped,
+/// because the new pod has no etcd configuration file until the member is added again.
 fn restart_dropped_member_pod(observed: &Observed, survivor: u32) -> Option<Action> {
     let mut pods = observed.pods.iter();
     let (ordinal, _) = pods.find(|(ordinal, pod)| {
@@ -256,9 +259,9 @@ pub(in crate::plan) fn finish_recovery(cluster: &Cluster<'_>, now: Timestamp) ->
     RuleOutcome::Wait(Waiting::Recovering { member, trouble: cluster.pod_problem(ordinal) })
 }
 
-/// After a quorum recovery, makes the kubelet refresh the surviving member's configuration file, if the pod cannot be
-/// restarted. Until the refresh, the mounted file still has `force-new-cluster`. If the container crashed, etcd would
-/// start with that flag again and remove the members that have joined since the recovery.
+/// After a quorum recovery, makes the kubelet refresh the surviving member's mounted configuration file. This is needed
+/// if the pod cannot be restarted without losing data. The stale file still has `force-new-cluster`, so after a
+/// container crash, etcd would apply that flag again and remove the members that have joined since the recovery.
 pub(in crate::plan) fn refresh_survivor_config(
     desired: &Desired,
     observed: &Observed,
@@ -293,7 +296,8 @@ pub(in crate::plan) fn retain_non_survivor_volumes(
     found.or_else(|| retain_volume_of_deleted_pvc(desired, observed, Some(survivor)))
 }
 
-/// Protects the volume behind a terminating PVC. Kubernetes would otherwise delete the volume when its pod stops.
+/// Returns an action that retains the volume of a terminating PVC. Kubernetes would otherwise delete the volume, and
+/// the member's data, when the pod stops. Skips the member with ordinal `except`.
 pub(in crate::plan) fn retain_volume_of_deleted_pvc(
     desired: &Desired,
     observed: &Observed,
@@ -329,9 +333,9 @@ pub(in crate::plan) fn retain_volume(ordinal: u32, claim: &ClaimView) -> Action 
     Action::KeepVolume { ordinal, uid: claim.uid.clone(), volume }
 }
 
-/// Returns the members' configuration files during an outage, for use by any pod that is recreated.
+/// Returns the members' etcd config files during an outage, for use by any pod that is recreated.
 ///
-/// - A valid file loses its bootstrap flags and gets the desired settings.
+/// - A valid existing file is updated to the desired settings and to `initial-cluster-state: existing`.
 /// - A file that is missing, is invalid or sets `force-new-cluster` is rebuilt from the status.
 fn config_files_during_outage(desired: &Desired, observed: &Observed) -> BTreeMap<String, String> {
     let mut files = observed.config.clone().unwrap_or_default();

@@ -137,7 +137,7 @@ fn stop_all_members(desired: &Desired, observed: &Observed) -> Plan {
     Plan { config, replicas: Some(0), ..restore::restore_in_progress_plan(None, None, false) }
 }
 
-/// Pods that take longer than this to stop are reported as a fault.
+/// How long member pods may take to stop for an in-place restore before the status reports a problem.
 const POD_STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 const FIX_SPEC_HINT: &str = ". If the cause is in the EtcdCluster's spec, fix the spec, \
@@ -306,8 +306,8 @@ pub(crate) fn restored_cluster_id(desired: &Desired, observed: &Observed) -> Opt
 
 /// Returns a message that names the next pod that must be deleted before the restore can continue.
 ///
-/// Pod 0 must always be gone, because the restore needs its volume. Other terminating pods, which may be stuck on a
-/// lost node, are ignored once too few pods remain to form a quorum.
+/// Pod 0 always blocks the restore, because the restore needs its volume. Other terminating pods block it only while
+/// enough pods remain to form a quorum. After that they are ignored, because they may be stuck on a lost node.
 fn describe_blocking_pod(desired: &Desired, observed: &Observed) -> Option<String> {
     let voters = observed.status.members.iter().filter(|it| !it.learner);
     let few = observed.pods.len() < quorum_size(voters.count());

@@ -109,8 +109,8 @@ fn has_retry_request(observed: &Observed, pod: Option<&PodView>) -> bool {
     requested.is_some() && requested == timestamp_for_retry_request(observed, pod)
 }
 
-/// Returns the timestamp that the user must put in a request to retry the restore. This is normally the pod's creation
-/// time.
+/// Returns the timestamp that the user must put in the `restore` annotation to retry a restore. It is the creation time
+/// of `pod` or the start of the outage, whichever is later.
 fn timestamp_for_retry_request(observed: &Observed, pod: Option<&PodView>) -> Option<Timestamp> {
     // Clock skew can put the creation time before the outage. The request would then seem to belong to an earlier
     // outage.

@@ -37,7 +37,7 @@ pub enum RestoreStep {
     CleanUp { pod: String },
 }
 
-/// A restore pod that has not started within this time is reported as a fault.
+/// How long a restore pod may take to start before the status reports a problem.
 pub(super) const POD_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 
 /// A restore pod that has not started within this time is recreated, so that it picks up any spec changes.
@@ -46,7 +46,8 @@ const STUCK_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 /// The disk space that a data directory needs besides its database: two 64 MB WAL files, one of them preallocated.
 const WAL_BYTES: i128 = 128 << 20;
 
-/// The minimum delay between restore attempts. The delay grows with the elapsed time, up to `MAX_RETRY_DELAY`.
+/// The minimum delay between restore attempts. The delay is a quarter of the time that the restore has taken so far,
+/// kept between this value and `MAX_RETRY_DELAY`.
 const MIN_RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 const MAX_RETRY_DELAY: SignedDuration = SignedDuration::from_mins(5);
 
@@ -190,8 +191,8 @@ pub(super) fn plan_from_restore_pod_state(
     }
 }
 
-/// Whether `backup` was restored onto `claim`. `replaced_cluster_id` is the ID of the cluster that the restore
-/// replaced, if any.
+/// Whether the PVC `claim` records a restore of `backup` that replaced the etcd cluster `replaced_cluster_id`. Pass
+/// `None` as that ID unless the restore is in place.
 pub(super) fn has_restored_backup(
     claim: &ClaimView,
     backup: &String,

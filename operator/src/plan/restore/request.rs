@@ -21,15 +21,17 @@ use crate::{
 /// How long a restore request may stay blocked, for example by a volume that is too small, before it expires.
 const BLOCKED_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
-/// How long a restore request may wait to start before it expires. Long enough for the pre-restore backup, which is
-/// retried for an hour. The limit also applies while the cluster is paused.
+/// How long a restore request may wait to start before it expires, even while the cluster is paused. The limit leaves
+/// time for the pre-restore backup, which is retried for an hour.
 const PENDING_REQUEST_TIMEOUT: SignedDuration = SignedDuration::from_hours(2);
 
-/// How long the pod of the pre-restore backup may take to start while the target revision is ahead of the cluster.
+/// How long the pod of the pre-restore backup may take to start if the requested revision is higher than the cluster's
+/// current one. After that, the operator rejects the restore request, because the revision may be a typo that the
+/// cluster could reach during the delay.
 const STORE_CHECK_START_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-/// The tolerance for matching the timestamp in a restore request to the start of the current outage. The timestamp can
-/// be slightly early, because the operator may suggest the request before the status records the outage.
+/// A restore request can name the outage that it is meant for by the outage's start time. That time may be this much
+/// earlier than the start in the status, because the operator may suggest the request before it records the outage.
 const OUTAGE_START_TOLERANCE: SignedDuration = SignedDuration::from_secs(10);
 
 pub(crate) fn current_restore_request_status(observed: &Observed) -> Option<&RestoreStatus> {
@@ -97,8 +99,9 @@ fn has_outage_ended(observed: &Observed, outage_time: Timestamp) -> bool {
         .is_none_or(|start| start.duration_since(outage_time) > OUTAGE_START_TOLERANCE)
 }
 
-/// Whether the target is a revision, and only external members respond. Their revision is unknown, so a mistyped target
-/// could become valid while the request waits.
+/// Whether the restore target is a revision that the operator cannot check, because only external members respond and
+/// their current revision is unknown. Without the check, a mistyped future revision could become valid later and start
+/// an unintended restore.
 fn is_target_revision_unverifiable(observed: &Observed) -> bool {
     matches!(observed.restore_target(), Some(RestoreTarget::Revision(_)))
         && observed.databases.is_empty()
@@ -136,8 +139,10 @@ fn reject_if_target_in_future(
     }
 }
 
-/// Returns what delays the restore, or the pre-restore backup that checks whether the store has the target revision.
-/// During such a delay the cluster could reach a mistyped revision, which would then pass that check.
+/// Returns the problem, if any, that delays a requested restore or its pre-restore backup.
+///
+/// The pre-restore backup catches a mistyped target revision by looking for it in the backup store. A delay is risky,
+/// because the cluster could reach the mistyped revision in the meantime, and the typo would go unnoticed.
 fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) -> Option<String> {
     if desired.paused {
         return Some(format!("the annotation {PAUSED_ANNOTATION} is set"));
@@ -159,8 +164,9 @@ fn store_check_obstacle(desired: &Desired, observed: &Observed, now: Timestamp) 
     fault.then_some(why)
 }
 
-/// Returns the highest revision that the cluster can have reached. Uses a follower's database if the leader is external
-/// or does not respond. `None` if no managed member responds.
+/// Returns an upper bound on the cluster's current revision, or `None` if no managed member responds. This is the
+/// leader's revision. If the leader is external or does not respond, it is a follower's revision plus the number of
+/// committed Raft entries that the follower has not applied yet.
 fn revision_upper_bound(observed: &Observed) -> Option<i64> {
     let leader = observed.leader();
     let members = observed.databases.iter().filter_map(|(ordinal, database)| {

@@ -117,8 +117,9 @@ fn should_defragment(cluster: &Cluster<'_>, ordinal: u32, report: &MemberStatusR
         && has_room_to_defragment(observed, ordinal, (size, in_use))
 }
 
-/// Whether the volume can hold both the old and the defragmented database. True if the capacity is unknown. If an
-/// in-place restore left the previous data on the volume, that data is assumed to take another `size` bytes.
+/// Whether the volume can hold both the current database (`size` bytes) and its defragmented copy (`in_use` bytes).
+/// True if the capacity is unknown. If an in-place restore left the previous data on the volume, that data is assumed
+/// to take another `size` bytes.
 fn has_room_to_defragment(observed: &Observed, ordinal: u32, (size, in_use): (i64, i64)) -> bool {
     let claim = observed.claims.get(&ordinal);
     let earlier = claim.and_then(|claim| claim.replaces.as_ref()).map_or(0, |_| size);

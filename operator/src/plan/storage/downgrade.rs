@@ -63,9 +63,9 @@ pub(in crate::plan) fn prepare_downgrade(cluster: &Cluster<'_>, now: Timestamp) 
 
 /// Whether every database has the older release's format, so that the members can be restarted for a downgrade.
 ///
-/// Before the rollout starts, every member must also respond. After that, this function assumes that an unresponsive
-/// member is restarting. It does not require quorum either, which a cluster of one or two members loses at each
-/// restart.
+/// Before the rolling restart begins, every member must also respond. Once it has begun, neither responses nor quorum
+/// are required: an unresponsive member is assumed to be restarting, and a cluster of one or two members loses quorum
+/// at each restart.
 pub(crate) fn is_downgrade_prepared(desired: &Desired, observed: &Observed) -> bool {
     let Some(downgrade) = &desired.downgrade else { return false };
     let has_started = observed.stateful_set.as_ref().is_some_and(|set| {

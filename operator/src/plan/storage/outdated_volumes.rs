@@ -44,7 +44,8 @@ fn has_outdated_storage_class(desired: &Desired, claim: &ClaimView) -> bool {
         && originally_requested_class_and_size(claim).is_none_or(|(class, _)| class != wanted)
 }
 
-/// Whether `claim` is larger than the spec because the user lowered the size, and not because it was enlarged by hand.
+/// Whether the PVC `claim` must be replaced with a smaller one because the user lowered the size in the spec. A PVC
+/// that exceeds the spec only because someone enlarged it by hand does not count.
 fn is_oversized(desired: &Desired, claim: &ClaimView) -> bool {
     can_replace_with_smaller_pvc(desired, claim) && exceeds_lowered_size(desired, claim)
 }
@@ -68,8 +69,9 @@ fn originally_requested_class_and_size(claim: &ClaimView) -> Option<(&str, &str)
     claim.created_for.as_ref()?.split_once('/')
 }
 
-/// Whether `claim` was created for a smaller size than the spec has now. That record must be cleared, or the PVC would
-/// be exempt from a later shrink to that size.
+/// Whether the size recorded on `claim` at its creation (`created_for`) is smaller than the spec's current size. If so,
+/// the operator must clear `created_for`. Otherwise, if the user later lowered the spec to the recorded size, the PVC
+/// would seem to have that size already and would not be replaced.
 pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool {
     originally_requested_class_and_size(claim).is_some_and(|(class, size)| {
         // The record is still needed if an admission webhook has changed the class.
@@ -78,7 +80,9 @@ pub(super) fn was_created_smaller(desired: &Desired, claim: &ClaimView) -> bool 
     })
 }
 
-/// Also counts PVCs that are exempt from replacement. A new PVC would otherwise get their size, and be replaced again.
+/// Whether volumes may be replaced, and a PVC is larger than the lowered `spec.storage.size`. PVCs that are exempt from
+/// replacement count too. Otherwise a new PVC would get the size of the largest existing PVC, and would be replaced
+/// again.
 fn has_oversized_claim(desired: &Desired, observed: &Observed) -> bool {
     is_replacement_allowed(desired)
         && observed.claims.values().any(|it| exceeds_lowered_size(desired, it))
@@ -123,8 +127,9 @@ pub(in crate::plan) fn is_claim_template_outdated(desired: &Desired, observed: &
     })
 }
 
-/// Whether a shrink is rejected and the volume claim template is smaller than the existing PVCs. A PVC from that
-/// template would not be expanded, and could lower the quota below the database's size.
+/// Whether the volume claim template is smaller than an existing PVC, although the database is too large to shrink the
+/// volumes. The template must then be replaced: a PVC created from it would stay small, and could lower etcd's backend
+/// quota below the database's size.
 pub(in crate::plan) fn is_claim_template_too_small(desired: &Desired, observed: &Observed) -> bool {
     let size = claim_template(observed).and_then(|it| it.requested.as_ref());
     let exceeds_template = |other: &Option<Quantity>| {

@@ -44,8 +44,8 @@ pub(crate) fn are_volumes_expanding(desired: &Desired, observed: &Observed) -> b
     expandable_claims(desired, observed).any(|(_, it)| it.capacity.as_ref().is_some_and(is_small))
 }
 
-/// Returns the bound PVCs that may be expanded. Normally skips PVCs that will be replaced to change their StorageClass,
-/// because the old class often cannot expand volumes.
+/// Returns the bound PVCs that may be expanded. Skips PVCs that will be replaced to change their StorageClass, because
+/// the old class often cannot expand volumes. Skips none during a `NOSPACE` alarm, which blocks the replacement.
 fn expandable_claims<'a>(
     desired: &'a Desired,
     observed: &'a Observed,

@@ -53,13 +53,14 @@ pub(crate) const BACKUP_SOURCE_CLUSTER_LABEL: &str = "etcd.etcd.io/backup-of";
 /// The annotation on a restore pod that records the restored member's peer URL, which determines its member ID.
 pub(crate) const PEER_URL_ANNOTATION: &str = "etcd.etcd.io/peer-url";
 
-/// Returns the name of the cluster that a backup pod reads. Pods of earlier releases have only the instance label.
+/// Returns the name of the cluster that `pod` backs up, from the label `etcd.etcd.io/backup-of`. Falls back to
+/// `app.kubernetes.io/instance`, because pods created by earlier operator releases have only that label.
 pub(crate) fn cluster_of_backup(pod: &Pod) -> Option<&String> {
     let labels = pod.metadata.labels.as_ref()?;
     labels.get(BACKUP_SOURCE_CLUSTER_LABEL).or_else(|| labels.get(INSTANCE_LABEL))
 }
 
-/// The `activeDeadlineSeconds` of agent pods. Uploading gigabytes over a slow link can take hours.
+/// The `activeDeadlineSeconds` of agent pods. It is long because uploading gigabytes over a slow link can take hours.
 const ACTIVE_DEADLINE_SECONDS: u32 = 6 * 3600;
 
 /// The taints of a failed node. By default, a pod stays on such a node for five minutes. Backup agent pods are evicted
@@ -232,6 +233,7 @@ fn data_dir_copy_container(image: &str, source: &RestoreSource, resources: Value
 const ETCD_SIDECAR_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
 /// Renders an etcd sidecar that replays the WAL of a copied data directory, so that the backup agent can read the data.
+/// `size` is the snapshot size in bytes, if known, and determines the sidecar's ephemeral storage.
 fn etcd_sidecar_container(desired: &Desired, size: Option<i64>) -> Value {
     let (clients, peers) = (ETCD_SIDECAR_PORT, ETCD_SIDECAR_PORT + 1);
     let [clients, peers] = [clients, peers].map(|port| format!("http://127.0.0.1:{port}"));

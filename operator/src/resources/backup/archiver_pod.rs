@@ -126,8 +126,9 @@ fn archiver_labels(identity: &ClusterIdentity) -> BTreeMap<String, String> {
     agent_labels("etcd-follow", &identity.name, [(BACKUP_SOURCE_CLUSTER_LABEL, &identity.name)])
 }
 
-/// Returns the log archiver `pod` with the user's pod labels, which an admission policy may require, or `None` if it
-/// has them already. Also makes the pod permanently unready, in case a Service selects those labels.
+/// Returns a copy of the log archiver `pod` with the user's pod labels added, or `None` if no label is missing. An
+/// admission policy may require these labels. The copy also gets a readiness gate that never passes, so that a Service
+/// that selects these labels sends it no traffic.
 pub(crate) fn with_user_labels(pod: &Value, desired: &Desired) -> Option<Value> {
     let (identity, own) = (&desired.identity, archiver_labels(&desired.identity));
     let labels =

@@ -10,7 +10,8 @@ use crate::resources::pod::restricted_security_context;
 
 pub(crate) const IMAGE_CHECK_CONTAINER: &str = "etcdutl";
 
-/// Adds an init container that runs `etcdutl version` from `image` to a backup pod.
+/// Adds an init container to the backup `pod` that checks that `image` contains `etcdutl`, by running `etcdutl
+/// version`.
 pub(crate) fn add_etcdutl_check_container(pod: &mut Value, image: &str) {
     let spec = &mut pod["spec"];
     let resources = spec["containers"][0]["resources"].clone();

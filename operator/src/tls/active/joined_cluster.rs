@@ -6,7 +6,8 @@ use super::ActiveCertificates;
 use crate::tls::{ExternalMemberAccess, JoinCredentials, TlsClient, TlsError, hex};
 
 impl JoinCredentials {
-    /// Whether this cluster's members, using the certificates in `active`, trust the joined cluster's peer CAs.
+    /// Whether this cluster's members trust at least one peer CA of the external etcd cluster that they joined.
+    /// `active` holds the certificates that the members use.
     pub(crate) fn is_any_peer_ca_trusted(&self, active: &ActiveCertificates) -> bool {
         self.cas
             .peers

@@ -24,11 +24,11 @@ pub struct ActiveCertificates {
     pub operator: CertKeyPair,
     /// The client certificate for applications.
     pub user: CertKeyPair,
-    /// The client certificate with which etcd's gRPC gateway forwards HTTP requests to its own member. `None` if an
-    /// earlier operator release issued the certificates.
+    /// The client certificate that a member's gRPC gateway uses to forward HTTP requests to that same member. `None` if
+    /// an earlier operator release issued the certificates.
     ///
-    /// It must have no common name. Otherwise etcd would treat that name as a user, and grant that user's permissions
-    /// to any forwarded request that lacks the gateway's header.
+    /// The certificate must have no common name, because etcd treats that name as a user. A forwarded request without
+    /// the header that marks it as coming from the gateway would get that user's permissions.
     pub gateway: Option<CertKeyPair>,
     /// The CAs that members trust for client certificates.
     pub accepted: Vec<String>,

@@ -55,7 +55,8 @@ impl ActiveCertificates {
         self.next_rotation_step_with_policy(desired, ExternalCaPolicy::Accepted)
     }
 
-    /// Like [`Self::next_rotation_step`], with a choice of whether members accept client certificates from an external CA.
+    /// Returns the certificates after the next rotation step, like [`Self::next_rotation_step`]. `policy` decides
+    /// whether members accept client certificates from the external CA that signed their server certificate.
     pub fn next_rotation_step_with_policy(
         &self,
         desired: &DesiredCertificates<'_>,
@@ -96,8 +97,9 @@ impl ActiveCertificates {
         Ok(Self { changed, ..next })
     }
 
-    /// Returns the earliest expiry of the server certificate and of any client or peer certificate that is due for
-    /// renewal. Such a renewal can be delayed until the members restart to trust a new CA.
+    /// Returns the earliest expiry time among the certificates. The server certificate always counts. A client or peer
+    /// certificate counts only if it is due for renewal, because its renewal can be delayed until the members restart
+    /// to trust a new CA.
     pub(crate) fn earliest_expiry(&self, now: Timestamp) -> Result<Timestamp, TlsError> {
         let mut first = expiry_time(&self.server.certificate)?;
         for pair in [&self.operator, &self.user, &self.peer, &self.peer_client] {
@@ -168,7 +170,8 @@ impl ActiveCertificates {
         Ok(is_named && self.server.is_up_to_date(signer, desired.now)?)
     }
 
-    /// Whether the server certificate can be replaced now: clients trust the new one's CA, or the old one has expired.
+    /// Whether the server certificate can be replaced now. That is the case once clients have had time to load the CA
+    /// of the new certificate, or if the current certificate has expired.
     fn can_replace_server_cert(&self, desired: &DesiredCertificates<'_>) -> Result<bool, TlsError> {
         let signers = desired.cas_for_verifying_server();
         let are_trusted = signers.iter().all(|it| self.authorities.contains(it));

@@ -8,11 +8,11 @@ use super::ActiveCertificates;
 use crate::tls::{CertKeyPair, ClusterCas, TlsError, ca::CertificateSubject};
 
 impl ActiveCertificates {
-    /// Returns the client certificate for the etcd user `name`, issuing or renewing it if needed.
+    /// Returns the client certificate for the etcd user `name`: `existing` if it is up to date, otherwise a new one.
     ///
-    /// Uses the same CA as the shared client certificate (`self.user`). During a CA rotation, that CA may already be
-    /// gone from `signers`. In that case, returns `existing` unchanged. Members keep accepting it until the shared
-    /// certificate is reissued.
+    /// A new certificate is signed by the CA that signed the shared client certificate (`self.user`). If a CA rotation
+    /// has already removed that CA from `signers`, nothing can be issued, so this returns `existing`. That is safe
+    /// because members trust the removed CA until the shared certificate is reissued.
     pub fn user_certificate(
         &self,
         name: &str,

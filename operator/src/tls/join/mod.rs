@@ -30,8 +30,8 @@ impl fmt::Debug for PasswordLogin {
     }
 }
 
-/// The CAs of the existing etcd cluster named in `spec.bootstrap.join`. This cluster's members use these CAs in
-/// addition to their own.
+/// The CAs of the existing etcd cluster that `spec.bootstrap.join` names. The members that the operator runs use these
+/// CAs in addition to the EtcdCluster's own CAs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinedClusterCas {
     /// The CAs of the joined cluster's client certificates.
@@ -50,8 +50,8 @@ pub(crate) struct JoinCredentials {
     pub(crate) client: Option<CertKeyPair>,
     pub(crate) login: Option<PasswordLogin>,
     pub(crate) cas: JoinedClusterCas,
-    /// The peer CAs left over from the joined cluster after its original members were removed. This cluster's members
-    /// keep trusting these CAs until the CA rotation finishes.
+    /// The peer CAs of the existing etcd cluster that this EtcdCluster joined, once that cluster's original members are
+    /// removed. The remaining members keep trusting these CAs until the CA rotation finishes.
     pub(crate) former_peer_cas: Vec<String>,
 }
 
@@ -133,8 +133,8 @@ impl JoinCredentials {
         if parsed == Self::default() { Err(InvalidJoinSecret::Empty) } else { Ok(parsed) }
     }
 
-    /// Returns a copy with only the client CAs and the peer CAs that are in `trusted_peers`. Keys and passwords are no
-    /// longer needed once the joined cluster's original members have left.
+    /// Returns a copy that keeps only CA certificates: all client CAs, and those peer CAs that are in `trusted_peers`.
+    /// The keys and the password are no longer needed once the joined cluster's original members have left.
     pub(crate) fn without_keys_and_password(&self, trusted_peers: &[String]) -> Self {
         let former = self.cas.peers.iter().chain(&self.former_peer_cas);
         Self {
@@ -207,7 +207,8 @@ fn find_cert_for_key(
     found.ok_or(InvalidJoinSecret::KeyMismatch { key: key_file_name, certificate: cert_file_name })
 }
 
-/// If `signer` is an intermediate CA, appends it to the chain of `leaf`. External members may trust only the root CA.
+/// If `signer` is an intermediate CA, appends its certificate to the chain of `leaf`. Without it, an external member
+/// that trusts only the root CA could not verify `leaf`.
 pub(super) fn with_intermediate_ca(mut leaf: CertKeyPair, signer: &CertKeyPair) -> CertKeyPair {
     if !is_chain_signed_by(&signer.certificate, &signer.certificate) {
         leaf.certificate += &signer.certificate;

@@ -101,7 +101,8 @@ impl FuzzArgs {
     }
 }
 
-/// Whether `fuzz` writes a result file for `scenarios merge`. Not a flag: true if `--out` or `--shard` was given.
+/// Whether `fuzz` writes a result file for `scenarios merge`. This has no flag of its own. It is true if `--out` or
+/// `--shard` was given.
 #[derive(Clone, Copy, Debug)]
 pub struct ShouldWriteShardResult(pub bool);
 

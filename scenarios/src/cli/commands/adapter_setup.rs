@@ -78,7 +78,8 @@ pub(super) fn retain_supported_scenarios(
     Ok(skipped)
 }
 
-/// Returns the scenario without the lines that the adapter's operator does not support, and a list of those lines.
+/// Removes the scenario lines that the third-party operator described by `adapter` does not support. Returns the
+/// remaining scenario and the removed lines. If `adapter` is `None`, nothing is removed.
 pub(super) fn adapt_scenario_to_operator(
     options: &RunArgs,
     adapter: Option<&Adapter>,

@@ -103,8 +103,8 @@ fn describe_failure(verdict: Verdict, reason: &str, extra_churn: &[String]) -> V
     own.into_iter().chain(extra).collect()
 }
 
-/// Whether the fault affects only the operator or the API server. A run with such a fault must not create or delete
-/// more objects than a run without it.
+/// Whether the fault affects only the operator or the API server. Such a fault harms no member, so the sweep requires
+/// that it causes no more object creations or deletions than a run without the fault has.
 fn is_operator_or_api_fault(fault: &Fault) -> bool {
     matches!(fault.definition().place, FaultLocation::Operator | FaultLocation::ApiServer)
 }
@@ -151,7 +151,8 @@ fn faults_at_intervals(
     Ok(times.collect())
 }
 
-/// Returns `scenario` with the fault inserted at the start of its first step.
+/// Returns `scenario` with the fault inserted at the start of its first step. A fault that targets a member goes right
+/// after the instruction that creates the cluster.
 fn insert_fault(scenario: &Scenario, scheduled: ScheduledFault) -> Scenario {
     let mut with_fault = scenario.clone();
     if let Some(step) = with_fault.steps.first_mut() {

@@ -40,7 +40,8 @@ impl ScenarioGenerator {
         Step { title: "join an external cluster".to_owned(), instructions }
     }
 
-    /// Generates a step that adds external members, scales the EtcdCluster to 0, and then moves back, all under faults.
+    /// Generates a step that migrates the cluster to external members and back, while faults are active. The step adds
+    /// external members, scales the EtcdCluster to 0, scales it up again, and removes the external members.
     pub(in crate::fuzz) fn migrate_to_external_etcd_and_back_step(&mut self) -> Step {
         let size = self.desired_size();
         let mut instructions =

@@ -37,7 +37,8 @@ pub(super) const CONVERGE_TIMEOUT_MS: u64 = 300_000;
 /// Milliseconds for which a converged cluster must stay unchanged.
 const REQUIRED_STABLE_PERIOD_MS: u64 = 20_000;
 
-/// The largest volume in generated scenarios, in GiB. Copying a full one must fit in [`CONVERGE_TIMEOUT_MS`].
+/// The largest volume size in generated scenarios, in GiB. It must be small enough that copying a full volume takes
+/// less than [`CONVERGE_TIMEOUT_MS`].
 const MAX_VOLUME_GIB: u32 = 5;
 
 /// The etcd versions that generated scenarios upgrade to, in order. etcd supports an upgrade to 3.6 only from a recent
@@ -330,7 +331,8 @@ fn condition_expectation(kind: Condition) -> Option<Instruction> {
     expect_within_convergence_timeout(|within| Expectation::Condition { kind, holds: true, within })
 }
 
-/// Appends a `heal everything` instruction, after a wait that lets delayed faults fire. Healing would cancel them.
+/// Appends a `heal everything` instruction. If delayed faults have yet to fire, first appends a wait for them, because
+/// healing would cancel them.
 fn push_heal_all_faults(instructions: &mut Vec<Instruction>) {
     let heal = Instruction::Do(Action::Heal);
     let healed = instructions.iter().rposition(|it| *it == heal).map_or(0, |last| last + 1);

@@ -8,8 +8,8 @@ use chaos::{
     targeting::{AwaitedClusterState, FaultTrigger, OperatorCall},
 };
 
-/// The probability of scheduling a fault whose trigger, such as "a learner exists", is not expected in the current
-/// step. The trigger can still occur during a repair or a restore.
+/// The probability that the generator keeps a fault whose trigger, such as "a learner exists", is not expected in the
+/// current step. Such faults are worth keeping, because a repair or a restore can still trigger them.
 pub(super) const UNLIKELY_TRIGGER_PROBABILITY: f64 = 0.1;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -26,8 +26,8 @@ const MAX_EXPENSIVE_FAULT_DURATION: Duration = Duration::from_secs(70);
 /// - 300 s: the operator's learner timeout, and a pod's default toleration of an unreachable node.
 const FAILURE_DETECTION_TIMEOUTS_SECS: [u64; 3] = [50, 60, 300];
 
-/// The probability that an unscripted (fully random) scenario enables a fault kind whose own probability, `odds`, is 0.
-/// Only unscripted scenarios pick such kinds at random.
+/// The probability that an unscripted (fully random) scenario enables a fault kind whose definition has `odds: 0`.
+/// Other generated scenarios never enable such a kind at random.
 const DEFAULT_FAULT_KIND_PROBABILITY: f64 = 0.5;
 
 /// Picks random faults for an unscripted scenario, which is one made of random user actions.

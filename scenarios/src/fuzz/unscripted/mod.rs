@@ -88,7 +88,7 @@ struct UnscriptedScenarioGenerator {
     is_narrow: bool,
     /// How many times slower this environment is than the default one. Timeouts grow with it.
     slowdown: u64,
-    /// Seconds that the backup store takes per snapshot.
+    /// How many seconds it takes to transfer one snapshot to the backup store.
     snapshot_transfer_secs: u64,
     /// The number of EtcdBackups that the scenario has created so far.
     requested_backups: u64,

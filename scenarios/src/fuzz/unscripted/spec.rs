@@ -273,7 +273,8 @@ impl SpecGenerator {
         is_accepted
     }
 
-    /// Whether `candidate` is an allowed next spec. `when` says whether the cluster is created, recreated or edited.
+    /// Whether the generator may change the current spec to `candidate`. Some fields can be set only at certain times,
+    /// so `when` names the occasion: the first creation, a recreation, or an edit of an existing cluster (`Always`).
     fn is_change_allowed(&self, candidate: &Value, when: WhenSettable) -> bool {
         let may_change = |(path, field): (&String, &SpecFieldInputs)| {
             let (before, after) =

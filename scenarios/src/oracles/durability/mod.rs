@@ -183,13 +183,14 @@ impl RecoveryRequests {
         restores.any(|it| it.done_at.is_none() && it.may_still_take_effect())
     }
 
-    /// Whether any request dates from before `cluster` replaced a deleted EtcdCluster of the same name.
+    /// Whether any unfinished restore or recovery request was made for an earlier, deleted EtcdCluster with the same
+    /// name as `cluster`.
     pub(crate) fn has_request_for_earlier_cluster(&self, cluster: &DataLineage) -> bool {
         self.0.iter().any(|it| it.lineage_at_request.uid != cluster.uid)
     }
 
     /// Allows the pending restores and recoveries to lose any number of writes. Called when data is destroyed, because
-    /// the writes that they had to recover may no longer exist anywhere.
+    /// the writes that those operations were expected to recover may no longer exist anywhere.
     pub(crate) fn clear_min_surviving_revisions(&mut self) {
         self.0.iter_mut().for_each(|it| it.floor = None);
     }

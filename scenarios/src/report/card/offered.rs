@@ -21,8 +21,8 @@ const DOWNGRADE_FEATURE_NAME: &str = "downgrades";
 const DELETE_PVCS_FEATURE_NAME: &str = "volumes deleted with it";
 const RETAIN_PVCS_FEATURE_NAME: &str = "volumes stay when it is deleted";
 
-/// If the operator under test does not support an expectation, the scenario instead waits for up to this long. That
-/// gives the operator time to start working before the next step.
+/// The maximum length of the pause that replaces a scenario expectation which the operator under test does not support.
+/// The pause gives the operator time to start working before the next step.
 const SKIPPED_EXPECTATION_MAX_WAIT_MS: u64 = 10_000;
 
 /// The scenario actions that can also test third-party operators. Each is paired with the spec change that it needs, if
@@ -56,8 +56,8 @@ pub struct SupportedScenario {
     pub scenario: Scenario,
     /// The actions and faults that were skipped.
     pub undone: Vec<String>,
-    /// The first removed action or fault that is essential to what the scenario tests. All are essential, except manual
-    /// edits such as `delete the ConfigMap by hand`.
+    /// The first skipped action or fault that the scenario needs in order to test what it is meant to test. Any skipped
+    /// action or fault counts, except manual edits such as `delete the ConfigMap by hand`.
     pub essential: Option<String>,
     /// The expectations that were skipped.
     pub unjudged: Vec<String>,

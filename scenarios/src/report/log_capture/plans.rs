@@ -64,8 +64,8 @@ pub struct LoggedPlans {
 }
 
 impl LoggedPlans {
-    /// Returns the operator's reconcile decisions that may have caused the API call `call`, oldest first. Searches
-    /// `self.new`, and falls back to `self.previous` if nothing there matches.
+    /// Returns the operator's reconcile decisions that may have caused the API call `call`, oldest first. Searches the
+    /// decisions logged since the cluster was last polled. If none matches, tries the last decision before those.
     #[must_use]
     pub fn plans_causing(&self, call: &str) -> Vec<&LoggedPlan> {
         let new: Vec<_> = self.new.iter().filter(|plan| plan.makes_call(call)).collect();

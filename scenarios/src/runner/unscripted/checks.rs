@@ -172,7 +172,8 @@ impl ScenarioRun<'_> {
             .unwrap_or_else(|| describe_stuck_operator(resource))
     }
 
-    /// Detects a reported corruption that only the user can resolve, because the hashes are inconclusive.
+    /// Returns `DeadEnd` if the operator reports `DataCorrupt` and no clear majority of the voters has the same data.
+    /// Only the user can then decide which data is correct.
     fn corruption_without_majority(
         &self,
         observed: &Observation,
@@ -345,7 +346,8 @@ impl ScenarioRun<'_> {
         self.with_api_retries(async |user, _| user.read_owned_object_fields(cluster).await).await
     }
 
-    /// Reads the cluster's PVC sizes and the objects that it owns. Together, they show the effect of any spec edit.
+    /// Reads the sizes of the PVCs of `cluster`, and the Kubernetes objects that `cluster` owns. The effect of any spec
+    /// edit is visible in one of the two.
     async fn read_pvc_sizes_and_objects(
         &mut self,
         cluster: &Value,
@@ -443,10 +445,10 @@ fn lacks_backup_store_for_version_change(cluster: &Value) -> bool {
             .is_some_and(|(wanted, running)| wanted != running)
 }
 
-/// Returns `Waiting`, with a message that says that the operator is stuck.
+/// Returns `Waiting`, with a message saying that the operator is stuck.
 ///
-/// The message quotes only the `reason` of the `Degraded` or `Progressing` condition. Leaving out the details gives
-/// failures with the same cause the same text.
+/// The message quotes only the `reason` of the `Degraded` or `Progressing` condition, so that failures with the same
+/// cause have the same text.
 fn describe_stuck_operator(resource: &ObservedCluster) -> ExpectationProgress {
     let progressing = resource.conditions.iter().find(|it| it.kind == "Progressing");
     let reason = degraded_reason(resource).or(progressing.map(|it| it.reason.as_str()));

@@ -16,8 +16,9 @@ use crate::oracles::{
 };
 
 impl ScenarioRun<'_> {
-    /// Sets an annotation on the EtcdCluster. If it requests a restore or recovery, records which writes must survive.
-    /// If the status recommended the request (`is_recommended`), every write that can be recovered must survive.
+    /// Sets an annotation on the EtcdCluster. If the annotation requests a restore or recovery, also records which
+    /// writes must survive that operation. `is_recommended` means that the cluster's status advised the user to set the
+    /// annotation. In that case, every write that can be recovered must survive.
     pub(super) async fn annotate_and_track_request(
         &mut self,
         key: &str,
@@ -69,9 +70,9 @@ impl ScenarioRun<'_> {
         self.oracles.requests.add(request);
     }
 
-    /// Tells the data-loss check that the user has recreated the cluster, which may lose writes. If the new cluster
-    /// restores a backup, also records the revision that it must reach, if known. Does nothing unless a cluster was
-    /// deleted earlier.
+    /// Tells the data-loss check that writes may be missing, because the user has deleted and recreated the cluster. If
+    /// the new cluster restores a backup, also records the minimum revision that the restore must reach, if known. Does
+    /// nothing unless a cluster was deleted earlier.
     pub(super) async fn track_recreated_cluster(&mut self) -> StepResult {
         if self.cluster_deleted_at.is_none() {
             return Ok(());
@@ -104,7 +105,8 @@ impl ScenarioRun<'_> {
         store::stored_revisions(&self.user.read_backup_store(), &self.oracles.lineage)
     }
 
-    /// Returns the revision that a recovery must reach: the highest in the backup store or on a responding voter.
+    /// Returns the revision up to which all writes must survive a recovery. This is the highest revision that the
+    /// backup store can restore or that a responding voter has.
     fn min_revision_after_recovery(&self) -> Option<MinSurvivingRevision> {
         let because = "the backup store had every write up to revision";
         let stored = self.stored_revisions();
@@ -125,8 +127,8 @@ impl ScenarioRun<'_> {
         voters.map(|it| MinSurvivingRevision { revision: it.revision, because }).max()
     }
 
-    /// Returns the revision up to which a restore must keep all writes, if known. The value of the `restore` annotation
-    /// is `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
+    /// Returns the revision up to which a restore must keep all writes, or `None` if it is unknown. `annotation_value`
+    /// is the `restore` annotation that requests the restore: `CLUSTER_ID/@REVISION` or `CLUSTER_ID/BACKUP_NAME`.
     async fn min_revision_after_restore(
         &mut self,
         annotation_value: &str,

@@ -17,8 +17,8 @@ use crate::oracles::{
 /// The cluster counts as available to clients if a write sent within this period was acknowledged.
 const RECENT_WRITE_MAX_AGE: Duration = Duration::from_secs(3);
 
-/// A restore that has been blocked (condition reason `RestorePending`) for this long must never start. The value comes
-/// from the operator's documentation.
+/// How long a restore may stay blocked (condition reason `RestorePending`) and still start. The test fails if the
+/// operator starts the restore later than that. The value comes from the operator's documentation.
 const PENDING_RESTORE_START_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[derive(Default)]
@@ -35,18 +35,21 @@ pub(in crate::runner) struct OracleState {
     pub(super) is_damaged: bool,
     /// Whether a fault has permanently removed an object from the backup store.
     pub(super) has_lost_backup: bool,
-    /// Whether the latest `restore` annotation must succeed, because it names a backup or the status recommended it.
+    /// Whether the in-place restore requested by the latest `restore` annotation is expected to succeed. True if the
+    /// annotation names a backup, or if the cluster's status recommended the annotation.
     pub(super) is_in_place_restore_possible: bool,
     /// Whether `spec.bootstrap.restore` must succeed, because it selects data that is in the backup store.
     pub(super) is_bootstrap_restore_possible: bool,
-    /// The time at which a restore counts as rejected if the status still reports `RestorePending`.
+    /// The deadline for a pending restore to start. If the cluster's status still reports `RestorePending` at this
+    /// time, the test treats the restore as rejected.
     restore_deadline: Option<Duration>,
     /// The newest etcd `(major, minor)` version that any member has run. An older etcd cannot restore a backup that was
     /// taken with this version.
     pub(super) newest_release: Option<(u16, u16)>,
     /// Whether the cluster is stuck for a reason that is not the operator's fault. Later expectations are then skipped.
     pub(super) is_at_dead_end: bool,
-    /// Whether the last attempt to create the cluster failed. Set only if a fault had installed an older CRD.
+    /// Whether the last attempt to create the cluster failed after an outdated CRD, installed by a fault, had pruned
+    /// fields from the spec. If so, the runner skips expectations while the cluster does not exist.
     pub(super) is_creation_rejected: bool,
 }
 
@@ -76,8 +79,8 @@ impl OracleState {
 
     /// Whether the operator has rejected the requested restore. A rejected restore must never start.
     ///
-    /// True if the `Degraded` reason is `RestoreRejected`, or has been `RestorePending` for too long. A pending restore
-    /// to a future time or revision counts as rejected immediately.
+    /// True if the reason of the `Degraded` condition is `RestoreRejected`, or has been `RestorePending` for too long.
+    /// If the restore target is a future time or revision, `RestorePending` counts as a rejection immediately.
     fn is_restore_rejected(&mut self, observed: &Observation, now: Timestamp) -> bool {
         let reason = observed.resource.as_ref().and_then(degraded_reason);
         if reason != Some("RestorePending") {

@@ -84,8 +84,9 @@ pub static DELETE_ETCD_USER: ActionDefinition = ActionDefinition {
     ..ACTION_DEFAULTS
 };
 
-/// Default fields for actions that change the CA. Such an action notes in `ScenarioState` that members may restart
-/// later: once for the change itself, and again when the new CA is trusted.
+/// Default fields for scenario actions that change the cluster's CA. Such an action records in `ScenarioState` that
+/// members may restart at any later point. They may restart twice: for the change itself, and once the new CA is
+/// trusted.
 pub(super) const CA_ACTION_DEFAULTS: ActionDefinition = ActionDefinition {
     tell: |state, _| {
         state.require_cluster()?;

@@ -130,10 +130,10 @@ fn validate_manifest_and_record_size(
     Ok(())
 }
 
-/// Default fields for `follow all advice` and related actions. *Advice* is a kubectl command in a status condition.
+/// Default fields for actions that only `unscripted` scenarios may use, such as `follow all advice`.
 ///
-/// Such a command can discard data at any time. Only `unscripted` scenarios tolerate that, so only they may use these
-/// actions.
+/// That action runs the kubectl commands that status conditions suggest. Such a command can discard data at any time,
+/// which other scenarios do not tolerate.
 const UNSCRIPTED_ONLY_DEFAULTS: ActionDefinition =
     ActionDefinition { tell: |state, _| state.require_unscripted_mode(), ..ACTION_DEFAULTS };
 

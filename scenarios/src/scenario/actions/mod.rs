@@ -67,8 +67,8 @@ pub enum DataEffect {
     /// The action may add or remove members, but the cluster keeps its data.
     Moves,
     Begins,
-    /// A deleted cluster is recreated from the same manifest. If the manifest bootstraps from a backup, it does so
-    /// again.
+    /// The action recreates a deleted cluster from the same manifest. If that manifest bootstraps from a backup, the
+    /// new cluster is restored from that backup too.
     BeginsAgain,
     /// A deleted cluster is created again, with its data restored from a backup.
     Returns,

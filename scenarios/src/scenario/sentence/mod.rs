@@ -96,7 +96,8 @@ impl Sentence {
         Self { form: Cow::Borrowed(form), places, meaning, make }
     }
 
-    /// Whether this pattern is a bare fault, such as `kill the leader`. Only those may follow a trigger like `in 5s:`.
+    /// Whether this sentence pattern describes a fault with no trigger of its own, such as `kill the leader`. Only such
+    /// a pattern may follow a trigger like `in 5s:`.
     pub(super) fn is_immediate_fault(&self) -> bool {
         matches!(self.make, StatementBuilder::Fault(_))
     }

@@ -115,7 +115,8 @@ pub(super) fn find_executable(name: &str, search_path: &str) -> io::Result<PathB
 }
 
 impl Process {
-    /// Runs `spawn` on a new thread and monitors the child. See [`ContainerSpec::start`] for the callbacks.
+    /// Calls `spawn` on a new thread to start a child process, and monitors that process. `on_line` receives each line
+    /// of its output, and `on_exit` its exit code (see [`ContainerSpec::start`]).
     pub(super) fn start(
         spawn: impl FnOnce([Stdio; 3]) -> io::Result<Child> + Send + 'static,
         on_line: impl Fn(&str) + Send + 'static,

@@ -33,7 +33,8 @@ use super::{
     operator_pod::OperatorPod,
 };
 
-/// Number of output lines kept: enough for the start of a Go panic.
+/// How many of the operator's most recent output lines are kept. There must be enough to include the first lines of a
+/// Go panic, which precede a long stack trace.
 const MAX_LOG_LINES: usize = 200;
 
 /// How long a restarted operator may take to become leader again. controller-runtime waits 15 s for the old Lease to

@@ -59,7 +59,8 @@ pub fn enter_sandbox() -> Result<ProcessRole, SandboxError> {
     supervise().map(ProcessRole::Outside).map_err(|source| SandboxError::Start { source })
 }
 
-/// Creates the namespaces. Only children of this process enter the new PID namespace.
+/// Creates the sandbox's Linux namespaces and moves this process into them. The PID namespace is an exception: only
+/// children of this process enter it.
 fn create_namespaces() -> Result<(), SandboxError> {
     let ours = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS

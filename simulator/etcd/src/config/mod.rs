@@ -73,8 +73,9 @@ pub(super) struct Config {
     /// `--corrupt-check-time`: how often the leader compares the members' key-value hashes to detect corruption.
     pub(super) corrupt_check_interval: Option<Duration>,
     retention: String,
-    /// Whether `--auto-compaction-mode` is set, explicitly or by default. If it is unset, etcd accepts only an integer
-    /// as `--auto-compaction-retention`, and rejects a duration such as `1h`.
+    /// Whether `--auto-compaction-mode` has a value, explicit or default. Before etcd 3.6, it has no default in a
+    /// configuration file. Without a mode, etcd accepts only an integer as `--auto-compaction-retention`, and rejects a
+    /// duration such as `1h`.
     has_compaction_mode: bool,
     /// `--max-request-bytes`: the maximum size of a request.
     pub(super) max_request_bytes: usize,
@@ -138,7 +139,8 @@ impl Config {
         Ok(config)
     }
 
-    /// Validates `--auto-compaction-retention`. etcd does this only after opening its ports.
+    /// Validates `--auto-compaction-retention`. This is separate from the other configuration checks, because real etcd
+    /// validates this flag only after opening its ports.
     pub(super) fn check_retention(&self) -> Result<(), String> {
         retention::validate_retention(&self.retention)?;
         if !self.has_compaction_mode && self.retention.parse::<i64>().is_err() {

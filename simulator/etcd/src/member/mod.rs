@@ -231,7 +231,7 @@ impl Member {
 
     /// Returns the `(committed, applied)` indexes for the metrics `etcd_server_proposals_{committed,applied}_total`.
     ///
-    /// After a restart, both are stale until the member reaches a quorum:
+    /// After a restart, both are stale until the member is part of a quorum again:
     /// - `committed` is 0.
     /// - `applied` is the log's commit index at startup, even if the database contains later entries.
     pub(super) fn proposal_metrics(&self) -> (u64, u64) {

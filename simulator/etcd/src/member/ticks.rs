@@ -28,8 +28,8 @@ const IDLE_WAKE_INTERVAL_TICKS: u64 = 50;
 pub(super) struct TickSchedule {
     heartbeat: Duration,
     last: Duration,
-    /// The number of Raft ticks until the member's next planned wake-up. This also limits catching up: a process that
-    /// was paused for longer runs only this many ticks when it resumes.
+    /// The number of Raft ticks until the member's next planned wake-up. If the process is paused for longer than that,
+    /// it runs only this many ticks when it resumes, and skips the other missed ticks.
     planned: u64,
     count: u64,
     /// When the cluster last looked unstable. Signs of instability are a peer connecting or disconnecting, and Raft
@@ -254,9 +254,10 @@ fn is_periodic_heartbeat(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgHeartbeat && message.context.is_empty()
 }
 
-/// Whether `message` is routine Raft traffic: a heartbeat, a read or a write. Votes and rejected appends are not.
+/// Whether `message` is routine Raft traffic: a heartbeat, a read or a write, but not a vote or a rejected append.
 ///
-/// Routine traffic does not rely on periodic heartbeats, so the simulator may skip some while all traffic is routine.
+/// While all traffic is routine, the simulated leader skips most periodic heartbeats to save CPU time. This is safe
+/// because routine traffic does not depend on them.
 fn is_steady_state_message(message: &Message) -> bool {
     use MessageType::*;
     match message.get_msg_type() {

@@ -46,8 +46,8 @@ pub(super) struct Peers {
 struct Peer {
     urls: Vec<String>,
     outbox: Option<mpsc::Sender<OutgoingMessage>>,
-    /// Raft proposals that are queued until this peer connects. Real etcd has no such queue, and sends them at once
-    /// over a fallback connection.
+    /// Raft proposals that are queued until this peer connects. Real etcd needs no such queue, because it can send
+    /// proposals over a fallback connection.
     held_proposals: Vec<OutgoingMessage>,
     /// Tells the task that dials this peer which URLs to use. Dropping this channel sender stops that task.
     dial_urls: watch::Sender<Vec<Url>>,

@@ -88,7 +88,8 @@ pub(crate) fn predict_metrics_port_status(server: &Arc<Server>, path: &str) -> O
 #[derive(Clone, Copy)]
 enum HealthCheckReadMode {
     ReadIndex,
-    /// Skip the linearizable read, because the caller has already checked that it would succeed immediately.
+    /// Report success without performing the health check's linearizable read, because the caller has already
+    /// established that the read would succeed immediately.
     Skipped,
 }
 

@@ -19,7 +19,8 @@ use super::{
 };
 use crate::object::Meta;
 
-/// How long the API server delays creating a custom resource if its CRD became `Established` less than this long ago.
+/// For this long after a CRD becomes `Established`, the API server delays each request to create one of its custom
+/// resources. The delay has the same length.
 const NEW_CRD_CREATE_DELAY: SignedDuration = SignedDuration::from_secs(2);
 
 /// Marks a CRD as terminating and adds the finalizer that keeps it until its objects are deleted.
@@ -32,7 +33,8 @@ pub(super) fn mark_terminating(now: Timestamp, definition: &mut Value) {
 }
 
 impl ApiServer {
-    /// Queues a newly written CRD for reconciliation. Also serves its kind if it is `NamesAccepted` or `Established`.
+    /// Queues a newly written CRD for reconciliation. Also starts serving its custom resources if the CRD's
+    /// `NamesAccepted` or `Established` condition is true.
     pub(super) fn register_crd(&mut self, now: Timestamp, definition: &Arc<Value>) {
         if ["NamesAccepted", "Established"].iter().any(|kind| definition.condition_is_true(kind)) {
             self.registry.register_crd(definition);

@@ -29,8 +29,9 @@ pub(crate) fn parse_quantity_as_nanos(text: &str) -> Option<i128> {
 /// Converts a quantity to canonical form, for example `1.5Gi` to `1536Mi`. Returns `None` if `text` is invalid.
 ///
 /// The canonical form is a whole number with the largest possible suffix (Kubernetes API reference, `Quantity`). Binary
-/// suffixes stay binary where possible. The amount is first rounded up to a multiple of `precision_nanos`, which is in
-/// billionths: 1,000,000 means `1m`.
+/// suffixes stay binary where possible.
+///
+/// The amount is first rounded up to a multiple of `precision_nanos` billionths. For example, 1,000,000 rounds to `1m`.
 pub(super) fn canonicalize_quantity(text: &str, precision_nanos: i128) -> Option<String> {
     let exact = parse_quantity_as_nanos(text)?;
     let amount =

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::{ApiRequest, Cluster, Verb};
 use crate::api::ApiError;
 
-/// Selects the requests that a fault affects. By default, that is only the next matching request.
+/// Selects the API requests that a fault affects. By default, the fault affects only the next request that matches.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Requests {
@@ -267,7 +267,8 @@ struct FaultyWatch {
     table: FaultTable,
     call: ApiRequest,
     from: Option<u64>,
-    /// How many faults had been injected when the watch was opened.
+    /// The number of faults injected before the watch was opened. A fault with this index or a higher one was injected
+    /// while the watch was open.
     older_faults: usize,
     events: BoxStream<'static, Bytes>,
 }

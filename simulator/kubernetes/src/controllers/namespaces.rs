@@ -139,7 +139,8 @@ fn update_conditions(
     cluster.update_status(&NAMESPACES, updated).map(drop)
 }
 
-/// Deletes all objects in a namespace, and returns those that remain.
+/// Requests the deletion of all objects in a namespace. Returns counts of the objects that still exist afterwards, for
+/// example because of finalizers.
 fn delete_namespace_contents(
     cluster: &mut ControllerClient,
     namespace: &str,

@@ -44,7 +44,7 @@ pub(super) struct ContainerWorker {
     pub(super) pull: Backoff,
     /// The image and time of the last failed pull. The pull back-off applies only to that image.
     pub(super) pull_failed: Option<(String, Timestamp)>,
-    /// The earliest time to retry a failed start. `None` for a container that can never run.
+    /// The earliest time to retry after the container failed to start, or `None` if no retry has been scheduled.
     pub(super) retry_at: Option<Timestamp>,
     pub(super) probes: Vec<Probe>,
     last: Option<ContainerExit>,
@@ -198,7 +198,8 @@ impl ContainerWorker {
         probe.is_none_or(|probe| probe.is_passing_for(id))
     }
 
-    /// Returns the container to probe, or `None` if it is not running or the kubelet has not yet seen it start.
+    /// Returns the state of the container to probe, or `None` if the container is not running or the kubelet has not
+    /// yet seen it start. `terminating` says whether the pod is terminating, and is copied into the result.
     pub(super) fn container_state_for_probe(
         &self,
         terminating: bool,

@@ -42,8 +42,8 @@ impl InFlightTracker {
 
     /// Records the arrival of `packet`. Returns whether the receiving host may now have packets to send.
     ///
-    /// Any packet can prompt a reply, except an ACK without data. Such an ACK matters only if it frees a full send
-    /// window.
+    /// This is true for every packet except an ACK without data. For such an ACK, it is true only if the host's send
+    /// window was full, because the host may then have data waiting.
     pub(super) fn on_arrival(&mut self, packet: &Packet) -> bool {
         let Transport::Tcp(segment) = &packet.payload else { return true };
         let (peer, local) = source_and_destination(packet, segment);

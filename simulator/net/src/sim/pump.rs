@@ -18,7 +18,8 @@ use super::SimNetState;
 
 /// Wakes the background task that forwards packets between hosts.
 ///
-/// Tokio runs the forwarding task after the other ready tasks, so their packets are forwarded in one batch.
+/// Tokio runs the woken task after all tasks that were already ready, so it forwards the packets of those tasks in one
+/// batch.
 #[derive(Default)]
 pub(super) struct PacketForwardingWaker {
     set: AtomicBool,
@@ -49,8 +50,8 @@ impl PacketForwardingTask {
 
     /// Delivers the packets that are due, sends outgoing packets, and returns the next wake-up time.
     ///
-    /// Returns `None` if work remains: the caller must yield, then call again. This lets the receiving tasks write
-    /// their replies first. The next call then sends both the replies and the ACKs.
+    /// Returns `None` if work remains; the caller must then yield and call again. Yielding lets the tasks that just
+    /// received packets write their replies, so that the next call sends those replies together with the ACKs.
     fn deliver_and_send_packets(&mut self) -> Option<NextWakeup> {
         let (shared, now) = (Arc::clone(&self.shared), Instant::now());
         shared.with_switch(|switch| {

@@ -22,9 +22,10 @@ pub(super) const BACKUP_BUCKET_NAME: &str = "backups";
 pub(super) const S3_CREDENTIALS_SECRET_NAME: &str = "playground-s3";
 
 const SEED: u64 = 1;
-/// The stack size of the cluster's thread. Unoptimized futures need more than the default.
+/// The stack size of the thread that runs the simulated cluster. The default is too small, because futures are large in
+/// debug builds.
 const CLUSTER_THREAD_STACK_BYTES: usize = 8 << 20;
-/// How often to check whether the operator is ready. It does not signal readiness, so it must be polled.
+/// How often to check whether the operator is ready. Polling is needed because the operator sends no notification.
 const READINESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A handle to the cluster's thread. Dropping it stops the cluster.

@@ -199,7 +199,8 @@ impl AuthChanges {
         }
     }
 
-    /// Plans the deletion of a user and its role. A user that also has other roles is kept.
+    /// Plans the deletion of an etcd user and of the role that the operator created for it. If the user also has other
+    /// roles, only the operator's role is deleted.
     ///
     /// The role is deleted last, because the operator recognizes its own users by their roles.
     fn remove_user(&mut self, user: &str, current: &AuthState) {

@@ -22,7 +22,8 @@ pub const AGENT_CONTAINER: &str = "agent";
 
 pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
-/// A readiness gate condition that is never set, so that the pod never becomes ready.
+/// The condition type of a readiness gate for helper pods, such as backup pods. Nothing ever sets this condition, so
+/// these pods never become ready and Services do not send them client traffic.
 const NEVER_SET_READINESS_GATE: &str = "etcd.etcd.io/member";
 
 /// The prefix of the labels by which the operator finds its pods.
@@ -69,8 +70,8 @@ pub(super) fn labels_distinct_from_members(
     beside
 }
 
-/// Returns a function that counts how many of the members' scheduling selectors match a given set of pod labels. The
-/// selectors come from the affinity rules and topology spread constraints in `template`.
+/// Returns a function that takes a pod's labels and counts the label selectors that match them. The selectors are those
+/// of the members' affinity rules and topology spread constraints in `template`.
 fn scheduling_selector_counter(
     template: &PodTemplate,
     member_labels: &Labels,
@@ -85,8 +86,8 @@ fn scheduling_selector_counter(
 /// Returns a reduced set of labels for a backup pod, so that the members' Services do not select it. The pod can then
 /// be ready without receiving client traffic.
 ///
-/// Returns `None` if removing labels could keep the pod off the members' nodes. This happens if a scheduling rule, such
-/// as anti-affinity, selects pods that lack a label.
+/// Returns `None` if more of the members' scheduling rules would match the pod with the reduced labels, as happens when
+/// an anti-affinity rule selects pods that lack a label. Such a rule could keep the pod off the members' nodes.
 pub(super) fn labels_avoiding_member_services(
     template: &PodTemplate,
     agent_labels: Labels,
@@ -143,7 +144,8 @@ fn collect_selectors(spec_fragment: &Value, member_labels: &Labels, found: &mut 
 /// The domains of annotations that apply only to members: metrics scraping and volume backup hooks.
 const MEMBER_ONLY_ANNOTATION_DOMAINS: [&str; 3] = ["prometheus.io", "velero.io", "k8up.io"];
 
-/// Returns the user's pod annotations, except those about a member's container, ports or data.
+/// Returns the annotations from the user's pod template that agent pods inherit. Leaves out those that apply only to
+/// members, such as metrics scraping, volume backup hooks and settings for the etcd container.
 pub(super) fn inherited_annotations(
     template: &PodTemplate,
 ) -> impl Iterator<Item = (&String, &String)> {
@@ -159,8 +161,9 @@ pub(super) fn inherited_annotations(
     template.metadata.annotations.iter().filter(move |(key, _)| !of_members(key))
 }
 
-/// Returns the restore pod's affinity. It is copied from the member, because the member's volume is provisioned where
-/// this pod runs. Terms that require running near other members are dropped, because no member exists yet.
+/// Returns the restore pod's affinity, which is a copy of the members' affinity. The two must agree, because the
+/// member's volume is provisioned where the restore pod runs. Terms that require running near other members are
+/// dropped, because no member exists yet.
 pub(super) fn restore_pod_affinity(
     template: &PodTemplate,
     agent_labels: &Labels,
@@ -206,7 +209,7 @@ pub(super) fn agent_resources(member_resources: &ResourceRequirements) -> Value 
 }
 
 /// Returns `pod` without the operator's default CPU and memory requests, so that the namespace's defaults apply.
-/// Returns `None` if there is nothing to remove, because both requests came from `member_resources`.
+/// Returns `None` if `pod` has no default requests, because `member_resources` sets both CPU and memory.
 pub(crate) fn without_default_requests(
     pod: &Value,
     member_resources: &ResourceRequirements,
@@ -225,11 +228,11 @@ pub(crate) fn without_default_requests(
     (!defaults.is_empty()).then_some(pod)
 }
 
-/// Returns `member_resources` with enough ephemeral storage for a backup pod to hold `snapshot_size` bytes. With the
-/// members' own limit, the kubelet could evict the pod.
+/// Returns `member_resources` with enough ephemeral storage for a backup pod to hold `snapshot_size` bytes. Otherwise
+/// the kubelet could evict the pod for exceeding the members' ephemeral storage limit.
 ///
-/// Adds nothing if `member_resources` does not mention ephemeral storage. A new request could exceed a namespace limit,
-/// or be rejected by a node that does not track ephemeral storage.
+/// Adds nothing if `member_resources` does not mention ephemeral storage, because a new request could exceed a
+/// namespace limit, or be rejected by a node that does not track ephemeral storage.
 #[must_use]
 pub fn with_snapshot_storage(
     member_resources: &ResourceRequirements,

@@ -23,7 +23,7 @@ use crate::{
 
 const MAX_SHRINK_ATTEMPTS: u32 = 200;
 
-/// No further failure is shrunk once less than this remains of the `--shrink-total` time limit.
+/// The minimum time that must remain of the `--shrink-total` limit to start shrinking another failing scenario.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 
 impl FuzzCampaign<'_> {

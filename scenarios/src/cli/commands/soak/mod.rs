@@ -184,7 +184,8 @@ fn upgrade_versions(from_command_line: &[EtcdVersion]) -> Vec<EtcdVersion> {
     upgrades
 }
 
-/// Builds the scenario that creates the cluster and starts the clients before the first episode.
+/// Builds the scenario that creates the cluster and starts the clients at the beginning of a soak run, before the first
+/// episode (round of changes and faults).
 fn initial_scenario(options: &cli::SoakArgs, version: EtcdVersion) -> Scenario {
     let mut create = episode::cluster_creation_step(3);
     let schedule = options

@@ -16,7 +16,8 @@ pub struct RunLog {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpan {
     pub from: Duration,
-    /// The end time, or `None` if the fault has not ended. It is then drawn to the end of the run.
+    /// The time at which the fault ended. `None` if it never ended, in which case the chart shows the fault until the
+    /// end of the run.
     pub to: Option<Duration>,
     pub what: String,
     /// The pod that the fault targeted, if any.

@@ -167,8 +167,8 @@ fn host_command_error(command: &str, error: &std::io::Error) -> WorldOperationEr
     WorldOperationError::Host { doing: command.to_owned(), why: error.to_string() }
 }
 
-/// Checks that the operator's CRD is installed, by listing its custom resources. An operator that is already deployed
-/// must bring its own CRD.
+/// Checks that the operator's CRD is installed, by listing its custom resources. Used when testing an operator that is
+/// already deployed, because the test does not install the CRD in that case.
 async fn check_crd_installed(
     kube: &Client,
     namespace: &str,

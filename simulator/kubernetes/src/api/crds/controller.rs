@@ -97,7 +97,7 @@ impl ApiServer {
         }
     }
 
-    /// Deletes a terminating CRD's objects, and removes its finalizer once none remain.
+    /// Deletes the custom resources of a terminating CRD, and removes the CRD's finalizer once none remain.
     fn finalize_crd(&mut self, writer: &WriteContext, name: &str, stored: &Value, task: QueuedCrd) {
         let set_terminating = |crd: &mut Value, state: [&str; 3]| {
             conditions::set_condition(crd, "Terminating", state, writer.now);

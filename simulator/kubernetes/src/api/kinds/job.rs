@@ -177,7 +177,7 @@ fn validate_update(job: &Value, live: &Value) -> Vec<StatusCause> {
 
 /// Returns a copy of a pod template without its labels, annotations and scheduling fields, such as `nodeSelector`.
 ///
-/// A suspended Job that has never started may still change these fields.
+/// These are the template fields that an update may still change while a Job is suspended and has never started.
 fn without_scheduling_fields(template: &Value) -> Value {
     let mut template = template.clone();
     for (path, fields) in [

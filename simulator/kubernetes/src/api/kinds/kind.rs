@@ -64,7 +64,8 @@ pub(crate) struct Kind {
     /// Copies the fields that an update must preserve (`PrepareForUpdate` in Kubernetes). Called as
     /// `prepare_update(new, live)`.
     pub prepare_update: fn(&mut Value, &Value),
-    /// Adds values that the server fills in during an update. For example, a pod gets its default tolerations.
+    /// Fills in the default values that the API server adds on an update, before validation. For example, a pod gets
+    /// its default tolerations.
     pub complete: fn(&mut Value),
     /// Returns an object's validation errors, without considering its previous state.
     pub validate: fn(&Value) -> Vec<StatusCause>,

@@ -39,8 +39,9 @@ pub struct Watch {
     pub(crate) bookmarks: bool,
     pub(crate) start: InitialEventsMode,
     pub(crate) cursor: u64,
-    /// The revision at which the client's view began: that of the initial events, or else the watch's starting
-    /// revision. Periodic bookmarks are sent only after the watch has advanced past this revision.
+    /// The revision at which the client's view of the objects began. If the watch sent initial events, this is their
+    /// revision; otherwise it is the revision at which the watch started. Periodic bookmarks are sent only after the
+    /// watch has advanced past this revision.
     pub(crate) client_revision: u64,
     pub(crate) deadline: Timestamp,
     pub(crate) next_bookmark: Option<Timestamp>,

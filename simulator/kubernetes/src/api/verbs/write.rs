@@ -337,8 +337,9 @@ pub(crate) fn check_object_matches_url(
     Ok(object)
 }
 
-/// Copies a missing name or namespace from the URL into a server-side apply body. Returns the body, plus an error if it
-/// names another object than the URL. That error is deferred so that the caller can report field conflicts first.
+/// Copies a missing name or namespace from the URL into a server-side apply body, and returns the body. If the body and
+/// the URL name different objects, also returns an error inside `Ok`, so that the caller can report field conflicts
+/// before that error.
 pub(crate) fn default_name_from_url(
     target: &ResourcePath,
     mut applied: Value,

@@ -33,11 +33,13 @@ use super::{
 const DEFAULT_QUIET_PERIOD: Duration = Duration::from_secs(6 * 60);
 /// The time limit for the controller to stop writing after a test step, as a multiple of `RestartCheck::quiet_period`.
 const STEP_TIMEOUT_IN_QUIET_PERIODS: u32 = 10;
-/// The maximum number of writes per run. Without it, a write loop would take minutes of real time to time out.
+/// A run fails once the controller has attempted more writes than this. Otherwise a controller that writes in an
+/// endless loop would take minutes of real time to reach the step's timeout.
 const MAX_WRITES_PER_RUN: usize = 1_000;
-/// The delay between killing the controller and starting it again.
+/// The delay between killing the controller under test and starting it again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
-/// The stack size of the check's thread. Controller futures are large in debug builds.
+/// The stack size of the thread that runs a [`RestartCheck`]. It is large because controller futures need a lot of
+/// stack in debug builds.
 const CHECK_THREAD_STACK_BYTES: usize = 8 << 20;
 
 /// Checks that a controller produces the same cluster state even if it crashes after any one of its writes.

@@ -122,8 +122,8 @@ impl Process {
         stream::poll_fn(poll).boxed()
     }
 
-    /// Logs a request of the controller if it is a write, a failed write, or unsupported by the simulator. Changes to
-    /// Events and Leases do not count as writes.
+    /// Records a request from the controller under test if it changed an object, was a failed write, or is unsupported
+    /// by the simulator. Changes to Events and Leases are ignored.
     ///
     /// Kills the controller once the number of successful writes reaches `kill_after`.
     pub(in crate::cluster) fn record_request(

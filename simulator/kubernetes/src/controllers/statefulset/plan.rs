@@ -28,10 +28,10 @@ pub(super) struct StatefulSetSpec {
     pub(super) replicas: i64,
     pub(super) ordered: bool,
     pub(super) rolling: bool,
-    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`. Pods below the partition keep the old revision.
+    /// The StatefulSet's `updateStrategy.rollingUpdate.partition`. Pods with a lower ordinal keep the old revision.
     ///
-    /// `None` if `rollingUpdate` is absent. A rolling update then replaces all pods. Until a pod's turn comes (judged
-    /// by `status.currentReplicas`), deleting that pod recreates it with the old revision.
+    /// `None` if `rollingUpdate` is absent, in which case a rolling update replaces all pods. A pod that is deleted
+    /// before the update reaches it (judged by `status.currentReplicas`) is then recreated with the old revision.
     pub(super) partition: Option<i64>,
     pub(super) min_ready: i64,
     deleting: bool,

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::schema::types::TypeNode;
 
-/// Deletes from the object `merged` the fields that the field manager `applier` sent in its last apply (`previous`) but
-/// now omits. A field is kept if any manager still owns it.
+/// Returns the object `merged` without the fields that the field manager `applier` no longer applies. `previous` holds
+/// the fields of that manager's last apply. A field is kept if any manager still owns it.
 pub(super) fn prune_unapplied_fields(
     merged: &Value,
     previous: &FieldSet,

@@ -26,8 +26,8 @@ const OBJECT_META_FIELDS: &[&str] = &[
     "uid",
 ];
 
-/// Drops unknown fields from the metadata of the object and of those embedded in it, and returns
-/// their paths.
+/// Drops unknown fields from the `metadata` of `object` and of any resources embedded in it. Returns the paths of the
+/// dropped fields.
 pub(super) fn prune_all_metadata(object: &mut Value, root: &Schema) -> Vec<String> {
     let mut pruned = prune_metadata(object, &FieldPath::root());
     prune_embedded_resource_metadata(object, root, &FieldPath::root(), &mut pruned);

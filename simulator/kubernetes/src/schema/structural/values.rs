@@ -40,7 +40,8 @@ impl CheckResults {
     }
 }
 
-/// Validates a value, ignoring its errors if an update leaves it unchanged.
+/// Validates `value` against `schema`. Reports no errors if `value` equals `old`, the value before the update (CRD
+/// validation ratcheting).
 fn validate_value(
     value: &Value,
     old: Option<&Value>,
@@ -54,9 +55,9 @@ fn validate_value(
     outcome
 }
 
-/// Validates `value` even if an update left it unchanged.
+/// Validates `value` without validation ratcheting, which ignores errors in values that an update left unchanged.
 ///
-/// Its fields and list items are still subject to validation ratcheting: errors in the unchanged ones are ignored.
+/// Only `value` itself is exempt. Ratcheting still applies to its nested fields and list items.
 fn validate_without_ratcheting(
     value: &Value,
     old: Option<&Value>,

@@ -61,7 +61,8 @@ impl TypeSchema {
         Self { root: TypeNode::schemaless(), zero, status_subresource: false }
     }
 
-    /// Sets whether the resource has a `status` subresource. Built-in schemas already have this set.
+    /// Sets whether the resource has a `status` subresource. Only schemas built from a CRD need this call, because
+    /// built-in schemas already have the right value.
     #[must_use]
     pub fn with_status_subresource(mut self, enabled: bool) -> Self {
         self.status_subresource = enabled;
